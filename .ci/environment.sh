@@ -74,6 +74,22 @@ provide_prometheus() {
     rm -rf "$prefix/apt"
 }
 
+# provide_debian PROGRAM PACKAGE: install a package that is too large to unpack by hand, unless its program is on PATH.
+provide_debian() {
+    if hash "$1" 2>/dev/null; then
+        return
+    elif ! hash apt-get 2>/dev/null; then
+        echo "error: put $1 on PATH" >&2
+        exit 2
+    fi
+    local apt=(env DEBIAN_FRONTEND=noninteractive apt-get -qq)
+    if ((EUID)); then
+        apt=(sudo "${apt[@]}")
+    fi
+    step "${apt[@]}" update
+    step "${apt[@]}" install --yes --no-install-recommends "$2"
+}
+
 # Tests that need the Kubernetes programs, etcd or Prometheus fail here, where they would otherwise skip.
 provide_programs() {
     provide_prometheus

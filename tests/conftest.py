@@ -25,6 +25,8 @@ PACKAGES = {
     "kube-controller-manager": "conda-forge's kubernetes-server",
     "prometheus": "Debian's prometheus",
     "promtool": "Debian's prometheus",
+    "chromium": "Debian's chromium",
+    "pdflatex": "Debian's texlive-latex-recommended",
 }
 
 # These need forkserver, signals and resource limits.

@@ -72,7 +72,7 @@ def report(
     from ksched.report.analysis.comparison import compare_for_report
     from ksched.report.analysis.divergence import FILE as DIVERGENCE_FILE
     from ksched.report.cache import is_cacheable, store_summary
-    from ksched.report.charts.figure import COLUMN_WIDTH, check_width
+    from ksched.report.charts.printing import COLUMN_WIDTH, check_width
     from ksched.report.data.measurements import Measurements
     from ksched.report.export.published import compare_with
     from ksched.report.own_report import PAGE

@@ -16,15 +16,16 @@ from ksched.errors import InputError
 from ksched.report.analysis.comparison import Comparison, compare_for_report
 from ksched.report.analysis.divergence import Divergence, divergence_table, first_divergences, scores_table
 from ksched.report.answer.grid_estimates import overall_table
-from ksched.report.charts.figure import COLUMN_WIDTH, check_width
+from ksched.report.charts.printing import COLUMN_WIDTH, check_width
 from ksched.report.data.opening import open_results
 from ksched.report.export.latex import main_table
 from ksched.report.export.load_curves import to_csv
 from ksched.report.export.published import Published
 from ksched.report.metrics.registry import Function, Metric
 from ksched.report.own_report import PAGE, own_report
+from ksched.report.page.files import PageFiles, figure_anchor
 from ksched.report.page.sections import all_sections
-from ksched.report.page.tables import Section, file_name
+from ksched.report.page.tables import Section
 
 
 def write_report(
@@ -152,19 +153,19 @@ def _page_files(
     if published is not None:
         for workload in parts:
             drawn[workload] += charts.published_curves(comparison, published, workload)
+    linked = PageFiles(has_figures=figure_width is not None)
     files = {
-        PAGE: html.render(comparison, drawn, divergences, parts).encode(),
+        PAGE: html.render(comparison, drawn, divergences, parts, linked).encode(),
         "statistics.html": html.render_statistics(comparison).encode(),
     }
+    files |= {path: to_csv(frame).encode() for path, frame in linked.copied_tables.items()}
     if figure_width is None:
         return files
-    multiple = len(comparison.workloads) > 1
-    for position, workload in enumerate(("", *comparison.workloads)):
-        # The position keeps two workloads apart whose names differ only in characters no file name can have.
-        prefix = f"{position:02d}-{file_name(workload)}-" if multiple and workload else ""
+    for workload in ("", *comparison.workloads):
         of_sections = [figure for part in parts.get(workload, ()) for figure in part.figures]
         for figure in (*drawn.get(workload, ()), *of_sections):
             svg = figure.svg(figure_width)
-            files[f"figures/{prefix}{figure.name}.svg"] = svg.encode()
-            files[f"figures/{prefix}{figure.name}.pdf"] = charts.pdf(svg)
+            pdf_path, svg_path = linked.of_figure(figure_anchor(comparison, workload, figure))
+            files[svg_path] = svg.encode()
+            files[pdf_path] = charts.pdf(svg)
     return files

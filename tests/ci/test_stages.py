@@ -16,6 +16,7 @@ python=bin/python
 step() { echo "$*"; }
 background() { echo "$*"; }
 provide_programs() { echo provide_programs; }
+provide_debian() { echo "provide $*"; }
 """
 
 

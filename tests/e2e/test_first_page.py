@@ -2,7 +2,6 @@
 
 import io
 import re
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -11,6 +10,7 @@ import pandas as pd
 import pytest
 
 import ksched
+from ksched.errors import InputError
 from ksched.report.charts.figure import Figure
 from ksched.report.charts.spec import category, chart, mark
 from ksched.report.export.latex import main_table
@@ -46,7 +46,7 @@ def texts(figure):
 def open_figures(result, folder):
     """List the figures that the page shows without a click."""
     page = result.report(folder, figures=False).read_text(encoding="utf-8")
-    return re.findall(r'id="figure-1-(\w+)"', page.partition("<h2>Workload</h2>")[0])
+    return re.findall(r'<figure id="(\w+)"', page.partition("<h2>Workload</h2>")[0])
 
 
 def core_seconds(result, policy, cores):
@@ -96,7 +96,7 @@ def test_rows_of_a_heat_map_have_the_names_of_nodes_or_their_kinds():
 
 @pytest.mark.parametrize(
     ("metric", "name"),
-    [("job_wait_mean", "wait_tail"), ("job_completion_mean", "completion"), ("job_completion_p99", "completion_tail")],
+    [("job_wait_mean", "wait_tail"), ("job_completion_mean", "jct_cdf"), ("job_completion_p99", "completion_tail")],
 )
 def test_a_time_leads_with_its_distribution(metric, name, tmp_path):
     keys = {"replay": {"estimates": "run-time"}, "primary": [metric], "seed": [1]}
@@ -127,7 +127,7 @@ def test_call_latency_leads_with_its_distribution(cli):
     )
     assert done.code == 0, done.err
     page = Path("out/report/index.html").read_text(encoding="utf-8")
-    assert re.findall(r'id="figure-1-(\w+)"', page)[:2] == ["change", "latency_cdf"]
+    assert re.findall(r'<figure id="(\w+)"', page)[:2] == ["change", "latency_cdf"]
     assert Path("out/report/figures/latency_cdf.pdf").exists()
     curves = data_of(ksched.report.plot("out", "latency_cdf")).groupby("policy")
     shares = {policy: np.interp([10, 30, 60, 82], one["latency"], one["share"]).tolist() for policy, one in curves}
@@ -153,7 +153,7 @@ def test_a_change_that_is_noise_has_no_causes_on_the_first_page(tmp_path):
     (workload,) = result.comparison.workloads
     assert result.comparison.row("FirstFit", workload, "job_completion_mean")["diff"] < 0
     assert cause(result.comparison, workload) == ""
-    assert not {"causes", "completion"} & set(open_figures(result, tmp_path))
+    assert not {"causes", "jct_cdf"} & set(open_figures(result, tmp_path))
     assert (tmp_path / "tables" / "causes.csv").exists()
 
 
@@ -163,6 +163,40 @@ def test_texts_of_a_figure_are_drawn_as_they_are():
     layer = mark("text", y=category("row", frame["row"]), text={"field": "name"})
     drawn = texts(Figure("names", "", "", chart(frame, [layer], 200)))
     assert drawn == [*frame["row"], *names[1:]]
+
+
+def test_an_unused_node_is_blank():
+    result = ksched.evaluate(
+        ["FirstFit", "MostAllocated"], jobs(4), nodes=nodes(["a", "b"], cpu=[1, 16]), seed=[1], **QUIET
+    )
+    first_rows = re.findall(r'<path d="M0,0h[\d.]{3,}v[\d.]+h-[\d.]+Z"([^>]*)/>', result.plot("nodes").svg(3.33))
+    assert first_rows[:2] == ["", ""], "in both panels, the node that no job fits has no fill"
+
+
+def test_a_trade_off_has_the_first_two_primary_metrics_or_those_that_are_asked_for():
+    result = ksched.evaluate(PAIR, jobs(), nodes=nodes(), primary=["nodes_in_use_mean", "makespan"], **QUIET)
+    assert result.plot("trade_off").title == "Nodes in use against makespan"
+    assert result.plot("trade_off", y="makespan").title == "Makespan against nodes in use"
+    figure = result.plot("trade_off", x="imbalance_mean.cpu", y="nodes_used")
+    means = result.summary(["imbalance_mean.cpu", "nodes_used"])
+    assert data_of(figure)[["cost", "value"]].to_numpy() == pytest.approx(means.to_numpy(), rel=1e-4)
+    for name, x, hint in [
+        ("trade_off", "imbalance_mean", "imbalance_mean.cpu"),
+        ("trade_off", "makespam", "makespan"),
+        ("jct_cdf", "makespan", "only for 'trade_off'"),
+    ]:
+        with pytest.raises(InputError, match=hint):
+            result.plot(name, x=x)
+
+
+def test_a_setting_has_the_name_of_its_parameter():
+    keys = {"axes": {"end": ["20m", "1h"]}, "replay": {"horizon": "${end}"}}
+    result = ksched.evaluate(PAIR, jobs(), nodes=nodes(), **keys, **QUIET)
+    assert re.findall(r"^\{(.*?)\} & \{default", main_table(result.comparison), re.MULTILINE)[:2] == [
+        "end 20m",
+        "end 1h",
+    ]
+    assert {"end 20m", "end 1h"} <= set(texts(result.plot("matrix")))
 
 
 @pytest.fixture(scope="module", params=["two", "eight", "awkward", "grid"])
@@ -192,7 +226,8 @@ def test_the_paper_gets_one_table_with_a_neutral_caption_and_intervals(study):
     assert len(printed) and np.sort(np.float64(printed), axis=0) == pytest.approx(np.sort(expected, axis=0), rel=0.05)
 
 
-@pytest.mark.skipif(not shutil.which("pdflatex"), reason="pdflatex is not on PATH")
+@pytest.mark.needs("pdflatex")
+@pytest.mark.release(sampled_by="test_the_paper_gets_one_table_with_a_neutral_caption_and_intervals")
 @pytest.mark.parametrize("layout", ["10pt", "11pt", "12pt", "twocolumn"])
 def test_the_table_compiles_and_fits_the_page(study, layout, tmp_path):
     preamble = rf"\documentclass[{layout}]{{article}}\usepackage{{booktabs}}"

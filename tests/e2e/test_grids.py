@@ -92,7 +92,8 @@ def test_a_capacity_search_refuses_an_axis_of_sizes():
 
 
 def figure_names():
-    return {path.stem for path in Path("out/report/figures").glob("*.pdf")}
+    folder = Path("out/report/figures")
+    return {path.relative_to(folder).with_suffix("").as_posix() for path in folder.rglob("*.pdf")}
 
 
 def shapes_of_tables():
@@ -105,7 +106,7 @@ def test_the_details_of_a_cell_are_made_on_request(cli, files):
     assert re.search(r"jobs 3 .*\njobs 5 ", done.out) and "Makespan" not in done.out
     page = Path("out/report/index.html").read_text(encoding="utf-8")
     assert "varies over 4 job tables, each replayed once. Each setting has at most 3." in page
-    order = ['class="finding"', 'id="figure-0-sweep-jobs"', "<table", 'id="figure-0-guardrails"', "<details"]
+    order = ['class="finding"', 'id="sweep-jobs"', "<table", 'id="guardrails"', "<details"]
     assert sorted(order, key=page.index) == order
     assert "--details jobs=3" in page and 'class="workload"' not in page
     assert not Path("out/divergence.json").exists()
@@ -115,11 +116,11 @@ def test_the_details_of_a_cell_are_made_on_request(cli, files):
 
     assert cli("report", "out", "--details", "jobs=4").code == 2
     assert cli("report", "out", "--details", "jobs=5").code == 0
-    assert {name[:5] for name in figure_names() - overview} == {"02-5-"}
+    assert {name[:5] for name in figure_names() - overview} == {"02-5/"}
     assert pd.read_csv("out/report/tables/divergence.csv")["workload"].tolist() == [5]
 
     assert cli(*arguments, "--figures").code == 0
-    assert {name[:5] for name in figure_names() - overview} == {"01-3-", "02-5-"}
+    assert {name[:5] for name in figure_names() - overview} == {"01-3/", "02-5/"}
     full = shapes_of_tables()
     assert full["divergence"][0] == 2
     assert {name for name in full if full[name] != short[name]} <= {"divergence", "divergence_scores"}

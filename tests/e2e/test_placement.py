@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -211,7 +210,8 @@ def test_a_policy_that_makes_jobs_wait_does_not_lower_the_bound():
     assert alone == beside > 1
 
 
-@pytest.mark.skipif(not shutil.which("pdflatex"), reason="pdflatex is not on PATH")
+@pytest.mark.needs("pdflatex")
+@pytest.mark.release(sampled_by="test_the_paper_gets_one_table_with_a_neutral_caption_and_intervals")
 def test_the_latex_table_fits_a_page_of_two_columns(periods, tmp_path):
     table = main_table(periods.comparison)
     assert "Counts are" not in table

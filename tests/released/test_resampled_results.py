@@ -51,6 +51,9 @@ pytestmark = pytest.mark.slow
 
 def assert_same_values(both):
     """Only a run that ends before another of its workload may have other time averages."""
+    # A corrected result: a pool of which a run bought nothing had no value there, and so no weight in the mean.
+    is_pool = both["metric"].str.endswith("_by_pool") & both["value_now"].eq(0)
+    both = both.assign(value_then=both["value_then"].mask(is_pool, both["value_then"].fillna(0)))
     is_average = both["metric"].isin(TIME_AVERAGES)
     assert both["value_now"][~is_average].tolist() == pytest.approx(
         both["value_then"][~is_average].tolist(), nan_ok=True

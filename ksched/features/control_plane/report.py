@@ -18,15 +18,17 @@ from ksched.features.control_plane.phases import (
     rejected_pods,
 )
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.charts.curves import time_figures, time_unit
+from ksched.report.charts.curves import time_figures
 from ksched.report.charts.figure import NEUTRAL, Figure
 from ksched.report.charts.spec import (
+    Quantity,
     category,
     chart,
     mapped,
     mark,
     number,
     ordered,
+    time_axis,
     tooltip,
 )
 from ksched.report.data.columns import read_tables
@@ -93,7 +95,7 @@ SLOWEST = 0.01
 """The share of pods whose start is shown beside that of all."""
 STARTS = ("From submission", "After queueing", "After queueing, slowest 1%")
 """Panels of the chart of start-up times: a long queue would hide all else on one axis."""
-LOADS = ("API requests per second", "etcd write latency (ms)", "Queue length (pods)")
+LOADS = {"API requests per second": "", "etcd write latency": "ms", "Queue length": "pods"}
 """Panels of the chart of load."""
 
 
@@ -163,12 +165,11 @@ def start_up(comparison: Comparison, workload: str) -> pd.DataFrame:
 
 def _start_up_figure(comparison: Comparison, frame: pd.DataFrame) -> Figure:
     """Draw :func:`start_up` as one bar per policy, stacked by phase."""
-    drawn, panels = [], []
+    drawn = []
     for panel, part in frame.groupby("panel", sort=False):
         longest = float(part.groupby("policy")["seconds"].sum().max())
-        factor, unit = time_unit(longest) if longest >= 1 else (0.001, "ms")
-        panels.append(f"{panel} ({unit})")
-        drawn.append(part.assign(time=part["seconds"] / factor, panel=panels[-1]))
+        time = time_axis(longest) if longest >= 1 else Quantity("time", "Time", "s", 0.001, "ms")
+        drawn.append(part.assign(time=part["seconds"] / time.factor, panel=f"{panel} ({time.axis_unit})"))
     bars = pd.concat(drawn)
     shown = [phase for phase in PHASE_NAMES if bars.loc[bars["phase"] == phase, "time"].any()]
     bars["order"] = [list(PHASE_NAMES).index(phase) for phase in bars["phase"]]
@@ -181,9 +182,9 @@ def _start_up_figure(comparison: Comparison, frame: pd.DataFrame) -> Figure:
         y=category("policy", present),
         color=mapped("phase", {PHASE_NAMES[phase]: _COLOURS[phase] for phase in shown}, "square"),
         order=number("order"),
-        tooltip=tooltip("policy", "phase", time="time"),
+        tooltip=tooltip("policy", "phase", Quantity("seconds", "Mean time", "s")),
     )
-    spec = chart(bars.drop(columns="seconds"), [stacked], max(40, 24 * len(present)), panels="panel", independent="x")
+    spec = chart(bars, [stacked], max(40, 24 * len(present)), panels="panel", independent="x")
     return Figure("startup", "Start-up latency by phase", "Mean time from submission until a pod runs.", spec)
 
 

@@ -7,14 +7,13 @@ import math
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.charts.curves import time_unit
 from ksched.report.charts.figure import NEUTRAL, Figure
 from ksched.report.charts.spec import (
     category,
     chart,
     mapped,
     mark,
-    number,
+    time_axis,
     tooltip,
 )
 from ksched.report.data.results import RunTables
@@ -192,17 +191,17 @@ def _sentences(comparison: Comparison, workload: str) -> list[str]:
 
 def _timeline_figure(phases: pd.DataFrame) -> Figure:
     """Draw :func:`timelines` with one bar per group and one panel per policy."""
-    factor, unit = time_unit(float(phases["end_s"].max()))
-    frame = phases.assign(begin=phases["begin_s"] / factor, end=phases["end_s"] / factor)
+    time = time_axis(float(phases["end_s"].max()), "begin")
+    frame = phases.assign(begin=phases["begin_s"] / time.factor, end=phases["end_s"] / time.factor)
     frame = frame.drop(columns=["begin_s", "end_s"])
     frame["phase"] = frame["phase"].map(dict(zip(PHASES, _COLOURS, strict=True)))
     bars = mark(
         "bar",
-        x=number("begin", f"Time ({unit})", axis={"tickCount": 5}),
+        x=time.channel(axis={"tickCount": 5}),
         x2={"field": "end"},
         y=category("group", phases.sort_values("begin_s", kind="stable")["group"]),
         color=mapped("phase", _COLOURS, "square"),
-        tooltip=tooltip("group", "phase", begin="begin", end="end"),
+        tooltip=tooltip("group", "phase", time.of("begin", "Begin"), time.of("end", "End")),
     )
     spec = chart(frame, [bars], max(40, 16 * frame["group"].nunique()), panels="policy")
     return Figure("groups", "Gang timeline", "The gangs with the longest waits in the first replicate.", spec)

@@ -29,7 +29,7 @@ _MIN_ALLOWANCE_S = 60
 _OUTAGE_SHARE = 0.001
 _DAY_S = 86_400
 _MAX_SERVICES = 10
-_PANELS = ("Services without a replica", "Services short of replicas")
+_PANELS = {"Services without a replica": "", "Services short of replicas": ""}
 
 
 @once_a_run

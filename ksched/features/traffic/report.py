@@ -17,7 +17,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.record import Assumptions
 from ksched.report.charts.curves import time_figures
 from ksched.report.charts.figure import Figure
-from ksched.report.charts.spec import category, chart, mapped, mark, number, policy_lines, tooltip
+from ksched.report.charts.spec import Quantity, category, chart, mapped, mark, policy_lines, tooltip
 from ksched.report.data.counting import longest_run
 from ksched.report.data.measurements import kept
 from ksched.report.data.results import RunTables
@@ -245,8 +245,9 @@ def _routing_of_all(traffic: Mapping[str, Any]) -> set[str]:
     return {rules.routing(outside=call.get("caller") is None).value for call in traffic.get("calls", ())}
 
 
-CALLS = ("Request loss (%)", "Request latency (ms)", "Cross-zone traffic (MiB/s)")
+CALLS = {"Request loss": "%", "Request latency": "ms", "Cross-zone traffic": "MiB/s"}
 """Panels of the chart of traffic."""
+_SHARE = Quantity("share", "Requests", "%")
 
 
 def time_series(comparison: Comparison, workload: str) -> pd.DataFrame:
@@ -300,8 +301,9 @@ def _latency_cdf(comparison: Comparison, workload: str) -> list[Figure]:
             summary = {"share": np.mean(curves, axis=0), "lo": np.min(curves, axis=0), "hi": np.max(curves, axis=0)}
             parts.append(pd.DataFrame({"policy": policy, "latency": grid_ms, **summary}))
     frame = pd.concat(parts, ignore_index=True)
-    x = number("latency", "Latency (ms)", scale={"nice": False})
-    layers = policy_lines(comparison, frame, x, number("share", "Requests (%)", scale={"domain": [0, 100]}))
+    x = Quantity("latency", "Latency", "s", 0.001, "ms")
+    whole = {"scale": {"domain": [0, 100]}}
+    layers = policy_lines(comparison, frame, x, _SHARE, x_options={"scale": {"nice": False}}, y_options=whole)
     caption = "Lost requests and the slowest 0.1% are beyond the axis. Band: range over replicates."
     return [Figure("latency_cdf", "CDF of call latency", caption, chart(frame, layers, 230))]
 
@@ -337,10 +339,10 @@ def figures(comparison: Comparison, workload: str) -> list[Figure]:
     frame = frame.groupby(["policy", "route", "distance"], sort=False, as_index=False).sum()
     bars = mark(
         "bar",
-        x=number("share", "Requests (%)"),
+        x=_SHARE.channel(),
         y=category("route", [*busiest, "others"]),
         color=mapped("distance", _DISTANCES, "square"),
-        tooltip=tooltip("policy", "route", "distance", share="requests (%)"),
+        tooltip=tooltip("policy", "route", "distance", _SHARE),
     )
     spec = chart(frame, [bars], max(48, 20 * frame["route"].nunique()), panels="policy")
     caption = "Requests between zones or, without several, between services. Colour: where the answering pod ran."

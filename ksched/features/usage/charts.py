@@ -10,7 +10,7 @@ import pandas as pd
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.figure import Figure
 from ksched.report.charts.heat_maps import node_figures
-from ksched.report.charts.spec import mark, number
+from ksched.report.charts.spec import mark, tooltip
 from ksched.report.data.occupancy import has_served_usage, node_capacity, usage_intervals
 from ksched.report.data.results import RunTables
 from ksched.report.views.node_use import (
@@ -80,7 +80,7 @@ def _beside_requests(
         {"calculate": "datum.row + 0.5", "as": "middle"},
     ]
     place = {axis: layers[0]["encoding"][axis] | {"field": field} for axis, field in (("x", "centre"), ("y", "middle"))}
-    layers.append(mark("point", _CROSS, where="datum.evictions > 0", tooltip=number("evictions"), **place))
+    layers.append(mark("point", _CROSS, where="datum.evictions > 0", tooltip=tooltip("evictions"), **place))
     caption = f"{figure.caption} Crosses are evictions for memory."
     if len(nodes) == most_rows:
         caption += f" Only the {most_rows} nodes with the highest usage are shown."

@@ -209,7 +209,7 @@ _RISKS = (unserved_cpu, unserved_cpu_worst, memory_evictions, oom_kills)
 METRICS = (used, usage_imbalance, overloaded_time, *_RISKS, kills_worst)
 GUARDRAILS = (Guardrail((unserved_cpu.name,)), Guardrail((memory_evictions.name,)), Guardrail((oom_kills.name,)))
 
-USED = ("CPU usage (%)", "Memory usage (%)", "CPU overload time (%)")
+USED = {"CPU usage": "%", "Memory usage": "%", "CPU overload time": "%"}
 """Panels of the chart of usage."""
 
 

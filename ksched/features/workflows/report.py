@@ -11,9 +11,8 @@ from ksched.common.accounting import states
 from ksched.common.accounting.arrays import US_PER_S
 from ksched.question import WORKFLOW_COMPLETION
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.charts.curves import time_unit
 from ksched.report.charts.figure import PALETTE, Figure
-from ksched.report.charts.spec import chart, mark, number, tooltip
+from ksched.report.charts.spec import chart, mark, number, time_axis, tooltip
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.bounds import has_variable_run_times
 from ksched.report.metrics.needs import TIMED, feature_need
@@ -99,7 +98,8 @@ def _in_lanes(bars: pd.DataFrame) -> pd.DataFrame:
 def _schedule(bars: pd.DataFrame) -> Figure:
     nodes = sorted(bars["node"].unique(), key=lambda name: (node_sort_key(name), name))
     last_s = (bars["start"] + bars["duration"]).max() / 1000
-    factor, unit = time_unit(last_s)
+    begin = time_axis(last_s, "begin")
+    factor = begin.factor
     frame = bars[["policy", "node", "job"]].assign(begin=bars["start"] / 1000 / factor)
     frame["end"] = frame["begin"] + bars["duration"].to_numpy() / 1000 / factor
     lanes = bars.groupby("node")["lane"].transform("max").to_numpy() + 1
@@ -111,12 +111,13 @@ def _schedule(bars: pd.DataFrame) -> Figure:
     has_room = (frame["end"] - frame["begin"]) * factor >= _CHARACTER_SHARE * last_s * frame["job"].str.len()
     frame["label"] = frame["job"].where(has_room & (lanes * len(nodes) <= _MAX_LABELLED_ROWS), "")
 
-    time = number("begin", f"Time ({unit})", axis={"tickCount": 5})
+    time = begin.channel(axis={"tickCount": 5})
     names = {"values": list(range(len(nodes))), "labelExpr": f"{json.dumps(nodes)}[datum.value]", "grid": False}
     row = number("top", scale={"domain": [len(nodes) - 0.5, -0.5], "nice": False}, axis=names)
+    details = tooltip("job", "node", begin.of("begin", "Begin"), begin.of("end", "End"))
     style = {"fill": "#c9dbf8", "stroke": PALETTE[0], "strokeWidth": 0.7}
     layers = [
-        mark("rect", style, x=time, x2={"field": "end"}, y=row, y2={"field": "bottom"}, tooltip=tooltip("job")),
+        mark("rect", style, x=time, x2={"field": "end"}, y=row, y2={"field": "bottom"}, tooltip=details),
         mark("text", {"color": "#23272f"}, x=time | {"field": "x"}, y=row | {"field": "y"}, text={"field": "label"}),
     ]
     spec = chart(frame, layers, min(max(90, 28 * len(nodes)), 400), panels="policy")

@@ -184,8 +184,12 @@ def joined(axes: Mapping[str, str], names: Sequence[str]) -> str:
     """Build one name for the values of some axes: "best-fit", or "best-fit, weight 5"."""
     if len(names) == 1:
         return axes.get(names[0], "-")
-    plain = (POLICY_AXIS, "trace", "cluster")
-    return ", ".join(axes.get(n, "-") if n in plain else f"{n} {axes.get(n, '-')}" for n in names)
+    return ", ".join(labelled(name, axes.get(name, "-")) for name in names)
+
+
+def labelled(axis: str, value: str) -> str:
+    """Put an axis's name before its value, unless that is a name by itself: "weight 5", but "best-fit"."""
+    return value if axis in (POLICY_AXIS, "trace", "cluster") else f"{axis} {value}"
 
 
 def _rank(axes: Mapping[str, str], names: Sequence[str], known: Mapping[str, Sequence[str]]) -> tuple[int, ...]:

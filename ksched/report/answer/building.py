@@ -12,6 +12,7 @@ from ksched.common import features
 from ksched.question import FILL, WAITS, WHOLE_BILLS
 from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
 from ksched.report.analysis.conflicts import has_nothing_to_judge, lacks_input, missing_inputs, rule_conflict
+from ksched.report.analysis.grid import labelled
 from ksched.report.analysis.panel import stored_ranking
 from ksched.report.analysis.risks import Harm, risk_metrics
 from ksched.report.analysis.work import COUNTS_OF_JOBS, harmed_services
@@ -189,12 +190,15 @@ def _is_about_services(comparison: Comparison, findings: Sequence[Finding]) -> b
 
 
 def workload_title(comparison: Comparison, workload: str) -> str:
-    """Name a workload for a reader. A bare number gets the name of its axis: "load 1.5"."""
-    if not re.fullmatch(r"[\d.]+%?", workload):
-        return workload
+    """Name a workload for a reader. The value of a single axis gets that axis's name: "load 1.5", "overhead 5s"."""
     of_runs = (*comparison.compared, *comparison.variants, SEED_AXIS)
     varied = [axis for axis, values in comparison.results.axes.items() if len(values) > 1 and axis not in of_runs]
-    return " ".join([*varied, workload])
+    if len(varied) != 1:
+        return workload
+    (axis,) = varied
+    if re.fullmatch(r"[\d.]+%?", workload):
+        return f"{axis} {workload}"
+    return workload if axis == "workload" else labelled(axis, workload)
 
 
 def cannot_separate(comparison: Comparison, workload: str | None = None) -> bool:

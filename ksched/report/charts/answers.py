@@ -13,9 +13,9 @@ from ksched.question import IN_USE, PROVISIONED
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.differences import shown_bound
 from ksched.report.answer.record import MetricColumn
-from ksched.report.charts.curves import DEMAND, time_figures, time_unit
+from ksched.report.charts.curves import DEMAND, time_figures
 from ksched.report.charts.figure import NEUTRAL, Figure, Spec
-from ksched.report.charts.spec import chart, number, policy_lines
+from ksched.report.charts.spec import Quantity, chart, policy_lines, time_axis
 from ksched.report.data import weighed_nodes
 from ksched.report.data.billing import window_end_us
 from ksched.report.data.nodes_in_use import Steps, fewest_nodes
@@ -66,7 +66,7 @@ def node_count(comparison: Comparison, workload: str) -> list[Figure]:
         ends_s = paid["t_to_us"].to_numpy() / 1e6
         return (np.diff(integral(begins_s, ends_s, np.ones(len(paid)), edges)) / np.diff(edges),)
 
-    frame = series.binned(comparison, workload, "node_costs", ["Nodes"], curve, until=max)
+    frame = series.binned(comparison, workload, "node_costs", {"Nodes": ""}, curve, until=max)
     note = "The area below a line is its node-hours."
     return time_figures(comparison, workload, frame, "node_count", "Nodes of the node groups over time", note)
 
@@ -107,7 +107,7 @@ def _over_time(
     def curve(run: RunTables, edges: Floats) -> tuple[Floats, ...]:
         return (means(periods_of(run.replay), edges),)
 
-    frame = series.binned(comparison, workload, "pods", [title], curve, until=lambda ends: end_us)
+    frame = series.binned(comparison, workload, "pods", {title: ""}, curve, until=lambda ends: end_us)
     record = weighed_nodes.recorded(first.replay, is_in_use=state == "in use")
     if record is not None:
         note = f"Circles: the cluster's own record. {note}"
@@ -115,7 +115,7 @@ def _over_time(
     figures = time_figures(comparison, workload, frame, name, f"{title} over time", note)
     if figures and record is not None:
         edges = np.linspace(0, end_us / 1e6, _RECORDED_POINTS + 1)
-        middles = (edges[1:] + edges[:-1]) / 2 / time_unit(float(frame["x"].max()))[0]
+        middles = (edges[1:] + edges[:-1]) / 2 / time_axis(float(frame["x"].max())).factor
         _add_record(figures[0], pd.DataFrame({"x": middles, "value": means(record, edges)}).dropna())
     return figures
 
@@ -143,9 +143,9 @@ def _add_bound(figure: Figure, comparison: Comparison, workload: str, end_us: in
     def curve(run: RunTables, edges: Floats) -> tuple[Floats, ...]:
         return (_bin_means(fewest_nodes(run.replay), edges),)
 
-    bounds = series.binned(comparison, workload, "pods", ["Fewest nodes"], curve, until=lambda ends: end_us)
+    bounds = series.binned(comparison, workload, "pods", {"Fewest nodes": ""}, curve, until=lambda ends: end_us)
     bound = bounds[bounds["policy"] == comparison.baseline].groupby("x")["value"].mean().reset_index()
-    bound["x"] /= time_unit(float(bound["x"].max()))[0]
+    bound["x"] /= time_axis(float(bound["x"].max())).factor
     figure.spec["layer"].insert(0, _layer(bound, "area", {"color": NEUTRAL, "opacity": 0.2}))
     label = {"text": "lower bound", "color": NEUTRAL, "baseline": "bottom", "dy": -3}
     middle = pd.DataFrame({"x": [bound["x"].median()]})
@@ -166,7 +166,7 @@ def idle(comparison: Comparison, curves: pd.DataFrame) -> list[Figure]:
         idle=100 - rows["allocated"], lo=100 - rows["allocated_hi"], hi=100 - rows["allocated_lo"]
     )
     name = RESOURCE_NAMES.get(resource, resource)
-    x = number("x", DEMAND, scale={"zero": False, "nice": False})
-    layers = policy_lines(comparison, frame, x, number("idle", f"Idle {name} capacity (%)"))
+    y = Quantity("idle", f"Idle {name} capacity", "%")
+    layers = policy_lines(comparison, frame, DEMAND, y, x_options={"scale": {"zero": False, "nice": False}})
     caption = "A line levels off where arriving pods no longer fit. Band: range over replicates."
     return [Figure("idle", f"Idle {name} capacity as the cluster fills", caption, chart(frame, layers, 200))]

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Mapping
-from dataclasses import replace
 from typing import Any
 
 import numpy as np
@@ -18,19 +16,23 @@ from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import VERDICT_NAMES
 from ksched.report.charts.figure import NEUTRAL, VERDICT_COLOURS, Figure, Spec
 from ksched.report.charts.spec import (
+    Quantity,
     category,
-    change_name,
     chart,
+    interval_name,
     mapped,
     mark,
+    metric_quantity,
     number,
     ordered,
     policy_colour,
+    subset_note,
     tooltip,
-    with_unit,
+    with_note,
 )
 from ksched.report.metrics.registry import COUNTED
-from ksched.report.page.numbers import MIN_P, capitalised, p_text, scale
+from ksched.report.page.numbers import MIN_P, capitalised, p_text, with_unit
+from ksched.report.page.tables import metric_cell
 
 _SHAPES = {
     "better": "triangle-up",
@@ -41,6 +43,7 @@ _SHAPES = {
     "equal": "triangle-right",
     "incomparable": "cross",
 }
+_RESULTS = VERDICT_NAMES | {"undecided": "no verdict"}  # not significant, or with an objection
 MAX_PANELS = 36
 """Maximum number of panels; the matrix covers more workloads."""
 _AHEAD = "#2f6fde"
@@ -51,37 +54,29 @@ def over_workloads(comparison: Comparison) -> list[Figure]:
     if len(comparison.workloads) > MAX_PANELS:
         return []
     column = comparison.answer.column
-    rows = rows_of(comparison.frame, column)
-    return _forest(comparison, rows, "workload", f"{column.title}: difference from {comparison.baseline}")
+    panels = {title: (workload, column) for workload, title in comparison.answer.workloads.items()}
+    return _forest(comparison, panels, "differences", f"{column.title}: difference from {comparison.baseline}")
 
 
 def over_metrics(comparison: Comparison, workload: str) -> list[Figure]:
     """Draw one workload's headline metrics, with a panel per metric."""
-    wanted = [(c.metric, c.part) for c in headline_columns(comparison)[:HEADLINES]]
-    rows = comparison.frame[comparison.frame["workload"] == workload]
-    keys = pd.Series(list(zip(rows["metric"], rows["part"], strict=True)), index=rows.index, dtype="object")
-    rows = rows[keys.isin(wanted)]
-    rows = rows.assign(order=[wanted.index(k) for k in keys[rows.index]]).sort_values("order", kind="stable")
-    titles = [comparison.metrics[name].heading(part) for name, part in zip(rows["metric"], rows["part"], strict=True)]
-    rows = rows.assign(title=titles)
-    return _forest(comparison, rows, "title", f"Differences from {comparison.baseline}")
+    columns = headline_columns(comparison)[:HEADLINES]
+    panels = {comparison.metrics[column.metric].heading(column.part): (workload, column) for column in columns}
+    return _forest(comparison, panels, "differences", f"Differences from {comparison.baseline}")
 
 
 def change(comparison: Comparison, workload: str) -> list[Figure]:
     """Draw each policy's change in the metric of the answer, with its interval and a dot for each replicate."""
     column = comparison.answer.column
-    rows = rows_of(comparison.frame[comparison.frame["workload"] == workload], column)
-    title = f"Change from {comparison.baseline}"
-    panel = f"Change in {column_name(comparison, column)}"
-    figures = _forest(comparison, rows.assign(title=panel), "title", title, has_dots=True)
-    return [replace(figure, name="change") for figure in figures]
+    panels = {f"Change in {column_name(comparison, column)}": (workload, column)}
+    return _forest(comparison, panels, "change", f"Change from {comparison.baseline}", has_dots=True)
 
 
-def _dots(comparison: Comparison, row: Mapping[Any, Any], is_relative: bool) -> list[float]:
+def _dots(comparison: Comparison, row: Mapping[Any, Any]) -> list[float]:
     """Return the change in each replicate of a row, in percent or else in the metric's unit."""
     pairs = comparison.paired_values(row["policy"], row["workload"], row["metric"], row["part"]).dropna()
     differences = pairs["value"] - pairs["baseline"]
-    if not is_relative:
+    if not change_on_shared_scale(comparison, row).is_relative:
         return list(differences)
     changes, is_log_ratio = changes_of(comparison.metrics[row["metric"]], pairs)
     if is_log_ratio:
@@ -90,52 +85,79 @@ def _dots(comparison: Comparison, row: Mapping[Any, Any], is_relative: bool) -> 
     return list(percent[np.isfinite(percent)])
 
 
-def _forest(
-    comparison: Comparison, rows: pd.DataFrame, facet: str, title: str, *, has_dots: bool = False
-) -> list[Figure]:
-    """Draw points with intervals, with a panel and axis per metric or workload; nothing without rows."""
-    some = rows.groupby(facet, sort=False)["verdict"].transform(lambda verdicts: (verdicts != "equal").any())
-    rows = rows[some.astype(bool)]
-    if not len(rows):
-        return []
-    frame = rows[["policy", facet, "unit", "verdict"]].copy()
-    changes = [change_on_shared_scale(comparison, row) for row in rows.to_dict("records")]
-    frame = frame.join(pd.DataFrame(changes, frame.index, ["diff", "lo", "hi", "is_relative"]))
-    frame["unit"] = frame["unit"].replace("%", "pp").mask(frame["is_relative"].astype(bool), "%")
-    frame["interval"] = [
-        "none" if math.isnan(lo) else f"[{lo:+.4g}, {hi:+.4g}]" for lo, hi in zip(frame["lo"], frame["hi"], strict=True)
-    ]
-    # Without an interval the rule shrinks to the point, so that every panel has an extent.
-    frame["lo"], frame["hi"] = frame["lo"].fillna(frame["diff"]), frame["hi"].fillna(frame["diff"])
-    frame["panel"] = [with_unit(str(panel), str(unit)) for panel, unit in zip(frame[facet], frame["unit"], strict=True)]
-    present = ordered(list(frame["policy"]), comparison.policies)
-    frame = frame[["policy", "panel", "verdict", "diff", "lo", "hi", "interval"]]
-    shown = [v for v in VERDICT_COLOURS if v in set(frame["verdict"])]
-    names = VERDICT_NAMES | {"undecided": "no verdict"}  # not significant, or with an objection
-    frame = frame.assign(result=[names[verdict] for verdict in frame["verdict"]])
-    colour = mapped("result", {names[v]: VERDICT_COLOURS[v] for v in shown}, "circle")
-    shape = mapped("result", {names[v]: _SHAPES.get(v, "circle") for v in shown}, "circle")
-    x = number("diff", axis={"tickCount": 4}, scale={"padding": 8})
-    y, details = category("policy", present), tooltip("policy", "result", "interval", diff="difference")
-    layers = [
-        mark("rule", {"color": NEUTRAL, "strokeDash": [3, 3]}, x={"datum": 0}),
-        mark("rule", {"strokeWidth": 2, "color": NEUTRAL}, x=x | {"field": "lo"}, x2={"field": "hi"}, y=y),
-        mark("point", {"filled": True, "size": 90, "opacity": 1}, x=x, y=y, color=colour, shape=shape, tooltip=details),
-    ]
-    caption = f"{capitalised(change_name(comparison))} with its unadjusted 95% CI; without one, that of the mean."
-    if not has_dots:
-        spec = chart(frame, layers, max(40, 22 * len(present)), panels="panel", independent="x")
-        return [Figure("differences", title, caption, spec)]
+def _change_point(comparison: Comparison, row: Mapping[Any, Any], column: MetricColumn, panel: str) -> dict[str, Any]:
+    """Describe the change that the tables show for a row, and the interval of its test."""
+    tested = change_on_shared_scale(comparison, row)
+    cell = metric_cell(comparison, row["policy"], row["workload"], column)
+    size = row["relative" if tested.is_relative else "diff"]
+    unit = "pp" if row["unit"] == "%" else row["unit"]
+    return {
+        "policy": row["policy"],
+        "panel": with_unit(panel, "%" if tested.is_relative else unit),
+        "metric": column.title,
+        "verdict": row["verdict"],
+        "result": _RESULTS[row["verdict"]],
+        "diff": size,
+        # Without an interval the rule shrinks to the point, so that every panel has an extent.
+        "lo": tested.low if cell.interval else size,
+        "hi": tested.high if cell.interval else size,
+        "change": cell.small,
+        "interval": cell.interval or "none",
+    }
 
-    dots = [_dots(comparison, row, one.is_relative) for row, one in zip(rows.to_dict("records"), changes, strict=True)]
-    replicates = frame.loc[frame.index.repeat(list(map(len, dots))), ["policy", "panel"]]
-    replicates = replicates.assign(dot=np.concatenate(dots))
-    layers = [layer | {"transform": [{"filter": "datum.verdict"}]} for layer in layers]
-    style = {"size": 36, "opacity": 0.55, "color": NEUTRAL, "yOffset": -6}
-    layers.insert(1, mark("circle", style, where="!datum.verdict", x=x | {"field": "dot"}, y=y))
-    spec = chart(pd.concat([frame, replicates]), layers, max(48, 32 * len(present)), panels="panel", independent="x")
-    caption += f" Dot: one {comparison.replicate_kinds.get(rows['workload'].iloc[0], 'seed')}."
-    return [Figure("differences", title, caption, spec)]
+
+def _forest(
+    comparison: Comparison,
+    panels: Mapping[str, tuple[str, MetricColumn]],
+    name: str,
+    title: str,
+    *,
+    has_dots: bool = False,
+) -> list[Figure]:
+    """Draw changes with intervals. Each panel has a workload and a metric, and is left out if nothing changes."""
+    points = []
+    dots = []
+    for panel, (workload, column) in panels.items():
+        found = (comparison.row(policy, workload, column.metric, column.part) for policy in comparison.policies)
+        rows = [row for row in found if row]
+        if all(row["verdict"] == "equal" for row in rows):
+            continue
+        for row in rows:
+            points.append(_change_point(comparison, row, column, panel))
+            if has_dots:
+                place = {"policy": row["policy"], "panel": points[-1]["panel"]}
+                dots += [place | {"dot": dot} for dot in _dots(comparison, row)]
+    if not points:
+        return []
+
+    frame = pd.DataFrame(points)
+    present = ordered(list(frame["policy"]), comparison.policies)
+    shown = [verdict for verdict in VERDICT_COLOURS if verdict in set(frame["verdict"])]
+    colour = mapped("result", {_RESULTS[verdict]: VERDICT_COLOURS[verdict] for verdict in shown}, "circle")
+    shape = mapped("result", {_RESULTS[verdict]: _SHAPES.get(verdict, "circle") for verdict in shown}, "circle")
+    x = number("diff", axis={"tickCount": 4}, scale={"padding": 8})
+    y = category("policy", present)
+    interval = interval_name(comparison)
+    details = tooltip("policy", "metric", "result", change=f"Change from {comparison.baseline}", interval=interval)
+    marker = {"filled": True, "size": 90, "opacity": 1}
+    line = {"strokeWidth": 2, "color": NEUTRAL}
+    layers = [
+        mark("rule", {"color": NEUTRAL, "strokeDash": [3, 3]}, where="datum.verdict", x={"datum": 0}),
+        mark("rule", line, where="datum.verdict", x=x | {"field": "lo"}, x2={"field": "hi"}, y=y),
+        mark("point", marker, where="datum.verdict", x=x, y=y, color=colour, shape=shape, tooltip=details),
+    ]
+    notes = ["Marker: the change in the tables."]
+    if (frame["interval"] != "none").any():
+        notes.append(f"Line: {interval}, unadjusted.")
+    row_height = 22
+    if dots:
+        style = {"size": 36, "opacity": 0.55, "color": NEUTRAL, "yOffset": -6}
+        layers.insert(1, mark("circle", style, where="!datum.verdict", x=x | {"field": "dot"}, y=y))
+        notes.append(f"Dot: one {comparison.replicate_name}.")
+        row_height = 32
+    height = max(48, row_height * len(present))
+    spec = chart(pd.DataFrame([*points, *dots]), layers, height, panels="panel", independent="x")
+    return [Figure(name, title, "", with_note(spec, *notes))]
 
 
 def rank_plot(comparison: Comparison) -> list[Figure]:
@@ -155,7 +177,7 @@ def rank_plot(comparison: Comparison) -> list[Figure]:
     ]
     shade = mapped("standing", {"not significantly worse": _AHEAD, "significantly worse": NEUTRAL}, "circle")
     x = number("rank", "Mean rank (1 is best)", scale={"zero": False, "padding": 8})
-    y, details = category("policy", found.policies), tooltip("policy", rank="mean rank")
+    y, details = category("policy", found.policies), tooltip("policy", Quantity("rank", "Mean rank"))
     layers = [
         mark("rule", {"strokeWidth": 2}, x=x | {"field": "lo"}, x2={"field": "hi"}, y=y, color=shade),
         mark("circle", {"size": 70, "opacity": 1}, x=x, y=y, color=shade, tooltip=details),
@@ -184,14 +206,13 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
     rows = comparison.per_run[comparison.per_run["workload"] == workload].dropna(subset=["value"])
     # Metrics are meaningless if a policy placed no pod.
     rows = rows[[(policy, workload) not in comparison.refusals for policy in rows["policy"]]]
-    panels: list[Spec] = []
+    panels: dict[MetricColumn, Spec] = {}
     for column in _ordered_columns(comparison, workload):
         selected = rows_of(rows, column)
         # A count over all windows is no summary of the counts in each.
         is_total = workload in comparison.continuous | comparison.separate and _is_count(comparison, column)
         if not is_total and selected["value"].nunique() > 1 and len(panels) < MAX_RUN_PANELS:
-            name = column_name(comparison, column)
-            panels.append(_runs_panel(comparison, workload, selected, name, column))
+            panels[column] = _runs_panel(comparison, workload, selected, column)
     if not panels:
         return []
     caption = "Dot: one run; bar: the mean."
@@ -203,7 +224,9 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
     for policy in comparison.policies:
         gaps = gaps_beside(comparison, policy, workload, comparison.answer.column)
         caption += "".join(f" {policy} {gap.against(other)}." for other, gap in list(gaps.items())[:1])
-    return [Figure("seeds", "Individual runs", caption, {"concat": panels, "columns": MAX_RUN_PANELS})]
+    spec = {"concat": list(panels.values()), "columns": MAX_RUN_PANELS}
+    note = subset_note(comparison, [workload], list(panels))
+    return [Figure("seeds", "Individual runs", caption, with_note(spec, note))]
 
 
 def _is_count(comparison: Comparison, column: MetricColumn) -> bool:
@@ -222,21 +245,23 @@ def _ordered_columns(comparison: Comparison, workload: str) -> list[MetricColumn
     return [*first, *(c for c in columns if c not in first)]
 
 
-def _runs_panel(comparison: Comparison, workload: str, rows: pd.DataFrame, name: str, column: MetricColumn) -> Spec:
+def _runs_panel(comparison: Comparison, workload: str, rows: pd.DataFrame, column: MetricColumn) -> Spec:
     definition = comparison.metrics[column.metric]
-    shown = scale(definition.unit, float(rows["value"].abs().max()))
-    frame = rows[["policy", "seed", "value"]].assign(value=rows["value"] / shown.factor)
-    frame["mean"] = [comparison.mean(p, workload, column.metric, column.part) / shown.factor for p in frame["policy"]]
+    value = metric_quantity(comparison, workload, column, "value")
+    frame = rows[["policy", "seed", "value"]].assign(value=rows["value"] / value.factor)
+    frame["mean"] = [comparison.mean(p, workload, column.metric, column.part) / value.factor for p in frame["policy"]]
     present = ordered(list(frame["policy"]), comparison.policies)
     shade = policy_colour(comparison, present) | {"legend": None}
     y = category("policy", present, axis={"ticks": False, "domain": False})
-    title = ", ".join(part for part in (shown.suffix.strip(), _BETTER.get(definition.better, "")) if part)
-    x, details = number("value", title, axis={"tickCount": 4}), tooltip("policy", "seed", value="value")
+    title = ", ".join(part for part in (value.axis_unit, _BETTER.get(definition.better, "")) if part)
+    x = number("value", title, axis={"tickCount": 4})
+    details = tooltip("policy", "seed", value, value.of("mean", "In the tables"))
     layers = [
         mark("tick", {"thickness": 2, "size": 20}, x=x | {"field": "mean"}, y=y, color=shade),
         mark("circle", {"size": 70, "opacity": 0.55}, x=x, y=y, color=shade, tooltip=details),
     ]
-    return chart(frame, layers, max(48, 26 * len(present))) | {"width": 240, "title": capitalised(name)}
+    name = capitalised(column_name(comparison, column))
+    return chart(frame, layers, max(48, 26 * len(present))) | {"width": 240, "title": name}
 
 
 def failures(comparison: Comparison, frame: pd.DataFrame) -> Figure:
@@ -244,8 +269,10 @@ def failures(comparison: Comparison, frame: pd.DataFrame) -> Figure:
     present = ordered(list(frame["policy"]), comparison.policies)
     reasons = list(dict.fromkeys(frame["reason"][frame["pods"] > 0]))[:12]
     frame = frame[frame["reason"].isin(reasons)]
-    x, y = number("pods", "Unscheduled pods", axis={"tickCount": 4}), category("policy", present)
-    details = tooltip("policy", "reason", pods="mean", lo="minimum", hi="maximum")
+    pods = Quantity("pods", "Unscheduled pods", "pods")
+    x = pods.channel(axis={"tickCount": 4})
+    y = category("policy", present)
+    details = tooltip("policy", "reason", pods, pods.of("lo", "Minimum"), pods.of("hi", "Maximum"))
     layers = [
         mark("bar", x=x, y=y, color=policy_colour(comparison, present) | {"legend": None}, tooltip=details),
         mark("rule", {"color": NEUTRAL}, x=x | {"field": "lo"}, x2={"field": "hi"}, y=y),

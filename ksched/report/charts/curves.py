@@ -9,26 +9,20 @@ import pandas as pd
 from ksched.common import features
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.figure import NEUTRAL, Figure
-from ksched.report.charts.spec import (
-    chart,
-    mark,
-    number,
-    policy_lines,
-    policy_styles,
-    tooltip,
-)
+from ksched.report.charts.spec import Quantity, chart, mark, number, policy_lines, policy_styles, time_axis, tooltip
 from ksched.report.export.load_curves import FILES
 from ksched.report.export.published import Published
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import capitalised
 from ksched.report.views import series
 
-_MEASURE_TITLES = {
-    "allocated": ("Utilisation", "Utilisation (%)"),
-    "imbalance": ("Load imbalance", "Load imbalance (%)"),
-    "stranded": ("Fragmentation", "Fragmentation (%)"),
+_MEASURES = {
+    "allocated": ("utilisation", "Utilisation"),
+    "imbalance": ("imbalance", "Load imbalance"),
+    "stranded": ("fragmentation", "Fragmentation"),
 }
-DEMAND = "Arrived demand (% of capacity)"
+"""The name and the title of each measure's figure."""
+DEMAND = Quantity("x", "Arrived demand", "%", axis_unit="% of capacity")
 _BAND = "Line: mean; band: range over replicates."
 
 
@@ -36,19 +30,18 @@ def progress(
     comparison: Comparison, curves: pd.DataFrame, measure: str, timed: bool, faults: pd.DataFrame | None = None
 ) -> Figure:
     """Draw one of series.MEASURES with a panel per resource, marking ``faults``."""
-    title, axis = _MEASURE_TITLES[measure]
-    lo, hi = f"{measure}_lo", f"{measure}_hi"
-    frame = curves[["policy", "resource", "x", measure, lo, hi]].copy()
-    factor, unit = time_unit(float(frame["x"].max())) if timed else (1.0, "")
-    frame["x"] /= factor
+    name, title = _MEASURES[measure]
+    frame = curves[["policy", "resource", "x", measure]].assign(lo=curves[f"{measure}_lo"], hi=curves[f"{measure}_hi"])
+    x = time_axis(float(frame["x"].max())) if timed else DEMAND
+    y = Quantity(measure, title, "%")
+    frame["x"] /= x.factor
     frame["resource"] = [capitalised(RESOURCE_NAMES.get(r, r)) for r in frame["resource"]]
     resources = list(dict.fromkeys(frame["resource"]))
     trimmed = measure == "allocated" and not timed
     if trimmed:
         frame = pd.concat([_after_divergence(frame[frame["resource"] == r], measure) for r in resources])
-    scale = {"zero": not trimmed, "nice": not trimmed}
-    x = number("x", f"Time ({unit})" if timed else DEMAND, scale=scale)
-    layers = policy_lines(comparison, frame, x, number(measure, axis, scale=scale), lo, hi)
+    extent = {"scale": {"zero": not trimmed, "nice": not trimmed}}
+    layers = policy_lines(comparison, frame, x, y, panel="resource", x_options=extent, y_options=extent)
     caption = {
         "allocated": f"Requests as a share of capacity. {_BAND}"
         + (" Panels begin where the curves diverge." if trimmed else ""),
@@ -58,14 +51,14 @@ def progress(
     }[measure]
     if measure == "stranded" and curves["empty"].max() > 0:
         frame["empty"] = curves["empty"]
-        level = number("empty", axis, aggregate="mean")
+        level = number("empty", y.title, aggregate="mean")
         label = {"text": "empty cluster", "color": NEUTRAL, "align": "right", "baseline": "bottom", "dy": -5}
         layers.append(mark("rule", {"color": NEUTRAL, "strokeWidth": 0.8}, where="datum.empty > 0", y=level))
         layers.append(mark("text", label, where="datum.empty > 0", x={"value": "width"}, y=level))
     spec = chart(frame, layers, 180, panels="resource", independent="" if timed else "xy" if trimmed else "x")
     if timed and faults is not None:
-        spec = with_faults(spec, faults, float(frame["x"].max()), factor)
-    return Figure(measure, f"{title} {'over time' if timed else 'by arrived demand'}", caption, spec)
+        spec = with_faults(spec, faults, float(frame["x"].max()), x.factor)
+    return Figure(name, f"{title} {'over time' if timed else 'by arrived demand'}", caption, spec)
 
 
 def _after_divergence(frame: pd.DataFrame, measure: str) -> pd.DataFrame:
@@ -79,14 +72,6 @@ def _after_divergence(frame: pd.DataFrame, measure: str) -> pd.DataFrame:
     return frame[frame["x"] >= start] if start > 0.3 * end else frame
 
 
-def time_unit(longest_s: float) -> tuple[float, str]:
-    """Choose the unit of a time axis; return its length in seconds and its name."""
-    for least, factor, name in ((172_800, 86_400, "days"), (7_200, 3_600, "hours"), (300, 60, "minutes")):
-        if longest_s >= least:
-            return float(factor), name
-    return 1.0, "seconds"
-
-
 def load(comparison: Comparison) -> list[Figure]:
     """Draw the gain over the baseline against load, over all workloads; nothing for timed replays."""
     if comparison.timed:
@@ -96,7 +81,7 @@ def load(comparison: Comparison) -> list[Figure]:
     if not len(frame):
         return []
     frame["resource"] = [capitalised(RESOURCE_NAMES.get(r, r)) for r in frame["resource"]]
-    layers = policy_lines(comparison, frame, number("x", DEMAND), number("gain", "Utilisation gain (pp)"))
+    layers = policy_lines(comparison, frame, DEMAND, Quantity("gain", "Utilisation gain", "pp"), panel="resource")
     caption = f"Utilisation minus that of {comparison.baseline}. Line: mean; band: range over workloads."
     spec = chart(frame, layers, 180, panels="resource", independent="y")
     return [Figure("load", "Utilisation gain by load", caption, spec)]
@@ -117,15 +102,18 @@ def time_figures(
     """
     if not len(frame):
         return []
-    factor, unit = time_unit(float(frame["x"].max()))
-    frame = frame.assign(x=frame["x"] / factor)
-    single = frame["panel"].nunique() == 1
-    y = number("value", frame["panel"].iloc[0] if single else None)
-    layers = policy_lines(comparison, frame, number("x", f"Time ({unit})"), y)
-    spec = chart(frame, layers, 180, panels="" if single else "panel", independent="y")
+    x = time_axis(float(frame["x"].max()))
+    frame = frame.assign(x=frame["x"] / x.factor)
+    if frame["panel"].nunique() == 1:
+        y = Quantity("value", frame["quantity"].iloc[0], frame["unit"].iloc[0])
+        spec = chart(frame.drop(columns=["quantity", "unit"]), policy_lines(comparison, frame, x, y), 180)
+    else:
+        y = Quantity("value", "Mean", None)
+        layers = policy_lines(comparison, frame, x, y, panel="quantity", y_options={"title": None})
+        spec = chart(frame, layers, 180, panels="panel", independent="y")
     if marks is None:
         marks = collect_marks(comparison, workload)
-    marked = with_faults(spec, marks, float(frame["x"].max()), factor)
+    marked = with_faults(spec, marks, float(frame["x"].max()), x.factor)
     band = _BAND if (frame["lo"] < frame["hi"]).any() else ""
     return [Figure(name, title, f"{band} {note}".strip(), marked)]
 
@@ -172,7 +160,7 @@ def with_faults(spec: dict[str, Any], faults: pd.DataFrame, last: float, factor:
 
 def _bands(rows: list[dict[str, Any]], **look: Any) -> dict[str, Any]:
     x, style = {"field": "begin", "type": "quantitative"}, {"color": _COLOUR, "stroke": _COLOUR, **look}
-    return {"data": {"values": rows}, **mark("rect", style, x=x, x2={"field": "end"}, tooltip=_NAME)}
+    return {"data": {"values": rows}, **mark("rect", style, x=x, x2={"field": "end"}, tooltip=tooltip("fault"))}
 
 
 def _labels(rows: list[dict[str, Any]]) -> dict[str, Any]:
@@ -196,14 +184,15 @@ def published_curves(comparison: Comparison, published: Published, workload: str
         return []
     frame = frame.assign(panel=[_PANELS[file] for file in frame["file"]])
     frame = frame[["policy", "panel", "percent", "ours", "published"]]
-    x = number("percent", "Arrived demand (% of GPUs)", axis={"grid": False, "tickCount": 6})
-    details = tooltip("policy", percent="arrived (%)", ours="simulated", published="published")
+    demand = Quantity("percent", "Arrived demand", "%", axis_unit="% of GPUs")
+    x = demand.channel(axis={"grid": False, "tickCount": 6})
+    shares = (Quantity("ours", "Simulated", "%"), Quantity("published", "Published", "%"))
+    details = tooltip("policy", "panel", demand, *shares)
     styles = policy_styles(comparison, frame)
     wide = {"strokeWidth": 5, "opacity": 0.3}
     layers = [
         mark("line", wide, x=x, y=number("published"), color=styles["color"]),
-        mark("line", {"strokeWidth": 1.4}, x=x, y=number("ours"), **styles),
-        mark("circle", {"opacity": 0, "size": 90}, x=x, y=number("ours"), tooltip=details),
+        mark("line", {"strokeWidth": 1.4}, x=x, y=number("ours"), tooltip=details, **styles),
     ]
     caption = f"Thin lines: simulated means; wide lines: published means. {published.sentence(workload)}"
     spec = chart(frame, layers, 210, panels="panel", independent="y")

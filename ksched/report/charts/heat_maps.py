@@ -6,22 +6,25 @@ import json
 import math
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.answer.columns import rows_of
+from ksched.report.answer.columns import column_name, rows_of
 from ksched.report.answer.differences import VERDICTS
-from ksched.report.charts.curves import DEMAND, collect_marks, time_unit, with_faults
+from ksched.report.charts.curves import DEMAND, collect_marks, with_faults
 from ksched.report.charts.figure import NEUTRAL, VERDICT_COLOURS, Figure, Spec
 from ksched.report.charts.spec import (
+    Quantity,
     category,
-    change_name,
     chart,
+    interval_name,
     line_styles,
     mark,
     number,
+    time_axis,
     tooltip,
 )
 from ksched.report.data.occupancy import node_intervals
 from ksched.report.metrics.registry import RESOURCE_NAMES
-from ksched.report.page.numbers import MINUS, Change, capitalised, change, has_typical, size_text
+from ksched.report.page.numbers import MINUS, Change, capitalised, size_text
+from ksched.report.page.tables import metric_cell
 from ksched.report.views.node_use import NodeUse, node_use
 
 _MAX_HEIGHT = 200
@@ -53,14 +56,14 @@ def node_figures(comparison: Comparison, workload: str, use: NodeUse | None, nam
     if use is None:
         return []
     last = use.width * (int(use.cells["bin"].max()) + 1)
-    factor, unit = time_unit(last) if use.timed else (1.0, "")
-    extent = {"domain": [0, last / factor], "nice": False}
-    x = number("x", f"Time ({unit})" if use.timed else DEMAND, axis={"grid": False, "tickCount": 5}, scale=extent)
+    time = time_axis(last) if use.timed else DEMAND
+    factor = time.factor
+    x = time.channel(axis={"grid": False, "tickCount": 5}, scale={"domain": [0, last / factor], "nice": False})
     subject = f"{capitalised(RESOURCE_NAMES.get(use.resource, use.resource))} {load}"
     draw = _node_map
     if use.is_balance and not use.is_merged and len(use.labels) <= _MAX_CURVES:
         draw = _node_curves
-    spec, caption = draw(use, x, use.width / factor, f"{subject} (%)")
+    spec, caption = draw(use, time, x, Quantity("allocated", subject, "%"))
     # Rows of two keep the panels wide enough for a time axis.
     spec |= {"columns": 2, "spec": spec["spec"] | {"width": 400}}
     faults = collect_marks(comparison, workload)
@@ -70,20 +73,23 @@ def node_figures(comparison: Comparison, workload: str, use: NodeUse | None, nam
     return [Figure(name, f"{subject} by node", caption, spec)]
 
 
-def _node_curves(use: NodeUse, x: Spec, bin_width: float, title: str) -> tuple[Spec, str]:
-    frame = use.cells[["policy", "allocated"]].assign(x=(use.cells["bin"] + 0.5) * bin_width)
+def _node_curves(use: NodeUse, time: Quantity, x: Spec, load: Quantity) -> tuple[Spec, str]:
+    frame = use.cells[["policy", "allocated"]].assign(x=(use.cells["bin"] + 0.5) * use.width / time.factor)
     frame["node"] = [use.labels[row] for row in use.cells["row"]]
-    y = number("allocated", title, axis={"tickCount": 3})
+    y = load.channel(axis={"tickCount": 3})
     styles = line_styles("node", use.labels, use.labels[0], use.labels)
-    details = tooltip("policy", "node", x=x["title"], allocated=title)
+    details = tooltip("policy", "node", time, load)
     lines = mark("line", {"strokeWidth": 1.6}, x=x, y=y, tooltip=details, **styles)
     caption = f"One line per node ({use.replicate}). The closer they are, the better the balance."
     height = 160 if frame["policy"].nunique() <= _MAX_TALL_PANELS else 75
     return chart(frame, [lines], height, panels="policy"), caption
 
 
-def _node_map(use: NodeUse, x: Spec, bin_width: float, title: str) -> tuple[Spec, str]:
+def _node_map(use: NodeUse, time: Quantity, x: Spec, load: Quantity) -> tuple[Spec, str]:
     rows = len(use.labels)
+    bin_width = use.width / time.factor
+    # An empty cell is there only to keep its panel, or the place of another mark.
+    blank = {"test": "datum.allocated == 0", "value": "transparent"}
     cells = mark(
         "rect",
         {"x2Offset": 0.5, "y2Offset": 0.5},  # overlap, or viewers show seams
@@ -91,19 +97,18 @@ def _node_map(use: NodeUse, x: Spec, bin_width: float, title: str) -> tuple[Spec
         x2={"field": "end"},
         y=number("row", scale={"domain": [rows, 0], "nice": False}, axis=_row_axis(use)),
         y2={"field": "below"},
-        color=number("allocated", title, scale=_SHADES, legend={"orient": "top", "gradientLength": 120}),
-        tooltip=tooltip("policy", "nodes", x=x["title"], allocated=f"{title}, at most"),
+        color=load.channel(scale=_SHADES, legend={"orient": "top", "gradientLength": 120}, condition=blank),
+        tooltip=tooltip("policy", "nodes", time, load.of("allocated", f"{load.name}, at most")),
     )
     fields = {
-        "x": f"datum.bin * {bin_width!r}",
         "end": f"datum.until * {bin_width!r}",
         "below": "datum.row + 1",
         "nodes": f"{json.dumps(use.labels)}[datum.row]",
     }
-    spec = chart(use.stretches(), [cells], min(max(80, _ROW_HEIGHT * rows), _MAX_HEIGHT), panels="policy")
+    frame = use.stretches()
+    frame = frame.assign(x=frame["bin"] * bin_width)
+    spec = chart(frame, [cells], min(max(80, _ROW_HEIGHT * rows), _MAX_HEIGHT), panels="policy")
     spec["transform"] = [{"calculate": expression, "as": name} for name, expression in fields.items()]
-    if len(spec["facet"]["sort"]) * spec["spec"]["height"] > _MAX_TALL_PANELS * _MAX_HEIGHT:  # taller than a page
-        spec["usermeta"] = {"min_panel_points": 110}
     caption = f"One row per node ({use.replicate}); blank is empty."
     if use.is_merged:
         order = "the fullest at each time first" if use.is_balance else "the fullest first"
@@ -140,7 +145,10 @@ def matrix(comparison: Comparison) -> list[Figure]:
     relative = bool(unit != "%" and rows["relative"].notna().all())
     frame = rows[["policy", "workload", "verdict"]].copy()
     frame["difference"] = rows["relative" if relative else "diff"]
-    frame["change"] = [change(row) if has_typical(row) else "no CI" for row in rows.to_dict("records")]
+    cells = [metric_cell(comparison, *key, column) for key in zip(rows["policy"], rows["workload"], strict=True)]
+    frame["change"] = [cell.small for cell in cells]
+    frame["interval"] = [cell.interval or "none" for cell in cells]
+    frame["workload"] = frame["workload"].map(comparison.answer.workloads)
     frame["gain"] = frame["difference"] * {"higher": 1, "lower": -1, "none": 0}[better] * rows["comparable"]
     stars = ["*" if verdict in VERDICTS else "" for verdict in frame["verdict"]]
     texts = [_signed(Change(difference, is_relative=relative), unit) for difference in frame["difference"]]
@@ -149,9 +157,9 @@ def matrix(comparison: Comparison) -> list[Figure]:
     if relative:  # one manifold increase would leave all other cells pale
         extreme = min(extreme, 100.0)
     x = category("policy", comparison.policies, axis={"orient": "top", "labelAngle": -30, "labelAlign": "left"})
-    y = category("workload", comparison.workloads)
-    details = tooltip("workload", "policy", difference="change (%)" if relative else "difference")
-    details.append({"field": "change", "type": "nominal", "title": f"{change_name(comparison)}, with 95% CI"})
+    y = category("workload", comparison.answer.workloads.values())
+    name = column_name(comparison, column)
+    details = tooltip("workload", "policy", change=f"Change in {name}", interval=interval_name(comparison))
     shades = {
         "domain": [-extreme, 0, extreme],
         "range": [VERDICT_COLOURS["worse"], "#f5f5f5", VERDICT_COLOURS["better"]],

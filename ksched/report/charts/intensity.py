@@ -10,9 +10,8 @@ import pandas as pd
 from ksched.common.power import EnergyOptions
 from ksched.common.signals import CARBON, PRICE
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.charts.curves import time_unit
 from ksched.report.charts.figure import Figure, Spec
-from ksched.report.charts.spec import chart, mark, number, policy_styles, tooltip
+from ksched.report.charts.spec import Quantity, chart, mark, number, policy_styles, time_axis, tooltip
 from ksched.report.data import power
 from ksched.report.data.occupancy import integral
 from ksched.report.data.power import Floats, Rate
@@ -44,16 +43,16 @@ def power_over_time(comparison: Comparison, workload: str, options: EnergyOption
     caption = "Lines: power above idle." if above_idle else "Lines: power of all nodes."
     if edges_us[-1] < end_us:
         caption += f" Only the first {_MAX_SPAN_US // (24 * US_PER_HOUR)} days are shown."
-    load_title = "Power of the jobs (kW)" if above_idle else "Power (kW)"
+    load = Quantity("load", "Power of the jobs" if above_idle else "Power", "kW")
     if signal is None:
-        return [Figure("power", "Power over time", caption, _spec(comparison, edges_us, loads, load_title))]
+        return [Figure("power", "Power over time", caption, _spec(comparison, edges_us, loads, load))]
 
     name, rate = signal
     noun, unit = _TITLES[name]
     shaded = (f"{noun.capitalize()} ({unit})", _mean_rate(first, rate, edges_us))
     caption += f" Shaded: {noun}"
     caption += ", as the mean over the nodes." if len(rate.series) > 1 else "."
-    spec = _spec(comparison, edges_us, loads, load_title, shaded)
+    spec = _spec(comparison, edges_us, loads, load, shaded)
     return [Figure("intensity", f"Load and {noun} over time", caption, spec)]
 
 
@@ -92,20 +91,21 @@ def _spec(
     comparison: Comparison,
     edges_us: Floats,
     loads: dict[str, Floats],
-    load_title: str,
+    load: Quantity,
     shaded: tuple[str, Floats] | None = None,
 ) -> Spec:
     """Draw each policy's kilowatts, in front of a signal with its title."""
-    factor, unit = time_unit(float(edges_us[-1]) / 1e6)
+    time = time_axis(float(edges_us[-1]) / 1e6)
 
     def steps(policy: str, column: str, values: Floats) -> pd.DataFrame:
-        return pd.DataFrame({"policy": policy, "x": edges_us / 1e6 / factor, column: np.append(values, values[-1])})
+        times = edges_us / 1e6 / time.factor
+        return pd.DataFrame({"policy": policy, "x": times, column: np.append(values, values[-1])})
 
     lines = pd.concat([steps(policy, "load", kilowatts) for policy, kilowatts in loads.items()])
-    x = number("x", f"Time ({unit})", scale={"nice": False}, axis={"grid": False, "tickCount": 7})
-    load_axis = number("load", load_title, axis={"orient": "left", "tickCount": 5})
+    x = time.channel(scale={"nice": False}, axis={"grid": False, "tickCount": 7})
+    load_axis = load.channel(axis={"orient": "left", "tickCount": 5})
     line = {"interpolate": "step-after", "strokeWidth": 1.6}
-    details = tooltip("policy", x=unit, load="kW")
+    details = tooltip("policy", time, load)
     styles = policy_styles(comparison, lines)
     curves = mark("line", line, where="datum.policy", x=x, y=load_axis, tooltip=details, **styles)
     if shaded is None:

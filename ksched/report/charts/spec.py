@@ -2,16 +2,80 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from typing import Any
 
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.answer.differences import is_of_subset
+from ksched.report.answer.record import MetricColumn
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Spec, csv_data
+from ksched.report.page.numbers import Scale, capitalised, scale, with_unit
+from ksched.report.page.tables import OTHER_PODS, column_scale
 
 DASHES = ([6, 2.5], [1.5, 2], [7, 2, 1.5, 2], [3, 3], [12, 3], [6, 2, 1.5, 2, 1.5, 2], [1.5, 5], [10, 2, 4, 2])
 """Dash patterns that distinguish lines in greyscale. The baseline is solid."""
+_TIME_AXES = ((172_800, 86_400, "days"), (7_200, 3_600, "hours"), (300, 60, "minutes"))
+"""The shortest axis that has a unit, and that unit's seconds and name."""
+
+
+@dataclass(frozen=True)
+class Quantity:
+    """What a column of a chart's data measures. It titles an axis, and gives a tooltip its row.
+
+    Attributes:
+        unit: That of a metric, such as "s" or "%"; None if each row has its own, in the column ``unit``.
+        factor: The size of the column's numbers in that unit, such as 60 for minutes.
+        axis_unit: The name of that size.
+        shown: The number format of the table that has the same values. By default, each value gets its own.
+    """
+
+    field: str
+    name: str
+    unit: str | None = ""
+    factor: float = 1.0
+    axis_unit: str | None = None
+    shown: Scale | None = None
+
+    @property
+    def title(self) -> str:
+        """The name with the unit of the column's numbers."""
+        return with_unit(self.name, (self.unit or "") if self.axis_unit is None else self.axis_unit)
+
+    def channel(self, **options: Any) -> Spec:
+        """Define its axis or colour scale."""
+        return number(self.field, self.title, **options)
+
+    def of(self, field: str, name: str) -> Quantity:
+        """Describe another column in the same unit."""
+        return replace(self, field=field, name=name)
+
+    def texts(self, frame: pd.DataFrame) -> list[str]:
+        """Format the column as the tables do."""
+        units = frame["unit"].tolist() if self.unit is None else [self.unit] * len(frame)
+        values = (frame[self.field] * self.factor).tolist()
+        return [(self.shown or scale(unit, value)).value(value) for unit, value in zip(units, values, strict=True)]
+
+
+def scaled(field: str, name: str, shown: Scale) -> Quantity:
+    """Describe a column that was divided by the factor of a number format."""
+    return Quantity(field, name, factor=shown.factor, axis_unit=shown.suffix.strip(), shown=shown)
+
+
+def metric_quantity(comparison: Comparison, workload: str, column: MetricColumn, field: str) -> Quantity:
+    """Describe a metric's values in the unit and format of its row in the summary table."""
+    return scaled(field, column.title, column_scale(comparison, [column], [workload]))
+
+
+def time_axis(longest_s: float, field: str = "x") -> Quantity:
+    """Choose the unit of a time axis. Its ``factor`` is that unit in seconds."""
+    for least, factor, name in _TIME_AXES:
+        if longest_s >= least:
+            return Quantity(field, "Time", "s", factor, name)
+    return Quantity(field, "Time", "s", axis_unit="seconds")
 
 
 def number(field: str, title: str | None = None, **options: Any) -> Spec:
@@ -31,9 +95,15 @@ def mapped(field: str, styles: Mapping[str, Any], symbol: str | None, **legend: 
     return {"field": field, "type": "nominal", "title": None, "scale": scale, "legend": shown}
 
 
-def tooltip(*texts: str, **numbers: str) -> list[Spec]:
-    """Define a tooltip of text fields, followed by numeric fields with their titles."""
-    return [{"field": name} for name in texts] + [number(*item, format=",.4~r") for item in numbers.items()]
+def tooltip(*rows: str | Quantity, **titles: str) -> list[Spec]:
+    """Define a tooltip of text columns and quantities, and then of the text columns that need other ``titles``."""
+    entries: list[Spec] = []
+    for row in rows:
+        if isinstance(row, str):
+            entries.append({"field": row, "title": capitalised(row)})
+        else:
+            entries.append({"field": f"{row.field}_text", "title": row.name, "quantity": row})
+    return entries + [{"field": field, "title": title} for field, title in titles.items()]
 
 
 def mark(kind: str, style: Spec | None = None, *, where: str = "", **encoding: Any) -> Spec:
@@ -47,14 +117,29 @@ def ordered(values: Sequence[str], known: Sequence[str]) -> list[str]:
     return [name for name in known if name in set(values)]
 
 
-def with_unit(title: str, unit: str) -> str:
-    """Add a unit to a title, unless the title names it."""
-    return title if not unit or unit in title.lower().split() else f"{title} ({unit})"
+def interval_name(comparison: Comparison) -> str:
+    """Name the interval of a test: a recorded trace has that of its own change, and replicates of a typical one."""
+    if comparison.is_resampled:
+        return "95% CI of the change"
+    return f"95% CI of the typical change in one {comparison.replicate_name}"
 
 
-def change_name(comparison: Comparison) -> str:
-    """Name the change that has an interval: a recorded trace has its own, and replicates have a typical one."""
-    return "change" if comparison.is_resampled else "typical change"
+def subset_note(comparison: Comparison, workloads: Sequence[str], columns: Sequence[MetricColumn]) -> str:
+    """Say how a figure of the policies' own means differs from the tables; "" if it does not."""
+    for policy, workload, column in itertools.product(comparison.policies, workloads, columns):
+        row = comparison.row(policy, workload, column.metric, column.part)
+        if row and is_of_subset(comparison, row):
+            return f"Means are over each policy's own jobs; table cells with {OTHER_PODS} are over the common ones."
+    return ""
+
+
+def with_note(spec: Spec, *sentences: str) -> Spec:
+    """Write below a chart what a reader needs to understand its file, which has no caption."""
+    text = " ".join(filter(None, sentences))
+    if not text:
+        return spec
+    style = {"orient": "bottom", "anchor": "start", "frame": "bounds", "fontWeight": "normal", "limit": 0}
+    return spec | {"title": {"text": [text], **style}}
 
 
 def chart(frame: pd.DataFrame, layers: Sequence[Spec], height: int, *, panels: str = "", independent: str = "") -> Spec:
@@ -64,7 +149,8 @@ def chart(frame: pd.DataFrame, layers: Sequence[Spec], height: int, *, panels: s
         panels: The column whose values get one panel each.
         independent: The axes ("x", "y" or "xy") that each panel scales by itself.
     """
-    view = {"layer": list(layers), "width": 800, "height": height}
+    frame, layers = _with_tooltips(frame, layers)
+    view = {"layer": layers, "width": 800, "height": height}
     if not panels:
         return {"data": csv_data(frame), **view}
     facet = category(panels, frame[panels].unique())
@@ -75,6 +161,29 @@ def chart(frame: pd.DataFrame, layers: Sequence[Spec], height: int, *, panels: s
         "spec": view | {"width": 810 // min(3, len(facet["sort"]))},
         "resolve": {"scale": dict.fromkeys(independent, "independent")},
     }
+
+
+def _with_tooltips(frame: pd.DataFrame, layers: Sequence[Spec]) -> tuple[pd.DataFrame, list[Spec]]:
+    """Add the texts of the layers' quantities to their data."""
+    texts = {}
+    completed = []
+    for layer in layers:
+        encoding = dict(layer["encoding"])
+        rows = [dict(row) for row in encoding.pop("tooltip", ())]
+        for row in rows:
+            if quantity := row.pop("quantity", None):
+                texts[row["field"]] = quantity.texts(frame)
+        if not rows:
+            completed.append(layer)
+        elif layer["mark"]["type"] in ("line", "area"):
+            # The tooltip of a path would show its first point everywhere, so each point gets an invisible mark.
+            place = {name: encoding[name] for name in ("x", "y", "order") if name in encoding}
+            points = mark("circle", {"opacity": 0, "size": 90}, detail={"field": encoding["color"]["field"]}, **place)
+            points["encoding"]["tooltip"] = rows
+            completed += [layer | {"encoding": encoding}, layer | points]
+        else:
+            completed.append(layer | {"encoding": encoding | {"tooltip": rows}})
+    return frame.assign(**texts), completed
 
 
 def line_styles(field: str, names: Sequence[str], baseline: str, present: Iterable[str]) -> Spec:
@@ -100,15 +209,26 @@ def policy_colour(comparison: Comparison, present: Iterable[str]) -> Spec:
 
 
 def policy_lines(
-    comparison: Comparison, frame: pd.DataFrame, x: Spec, y: Spec, low: str = "lo", high: str = "hi"
+    comparison: Comparison,
+    frame: pd.DataFrame,
+    x: Quantity,
+    y: Quantity,
+    *,
+    panel: str = "",
+    x_options: Spec | None = None,
+    y_options: Spec | None = None,
 ) -> list[Spec]:
-    """Return the layers of one line per policy, in a band between the columns ``low`` and ``high``."""
-    x = {"axis": {"grid": False, "tickCount": 5, "labelFlush": False}, **x}
-    y = {"axis": {"tickCount": 5}, **y}
-    details = tooltip("policy", **{x["field"]: x["title"], y["field"]: "mean", low: "minimum", high: "maximum"})
+    """Return the layers of one line per policy, in a band between the columns ``lo`` and ``hi``.
+
+    ``panel`` is the column that names a point's resource or quantity. The options change the channels of the axes.
+    """
+    across = x.channel(axis={"grid": False, "tickCount": 5, "labelFlush": False}) | (x_options or {})
+    up = y.channel(axis={"tickCount": 5}) | (y_options or {})
+    rows: list[str | Quantity] = ["policy", panel, x, y] if panel else ["policy", x, y]
+    if (frame["lo"] < frame["hi"]).any():
+        rows += [y.of("lo", "Minimum"), y.of("hi", "Maximum")]
     styles = policy_styles(comparison, frame)
     return [
-        mark("area", {"opacity": 0.13}, x=x, y=y | {"field": low}, y2={"field": high}, color=styles["color"]),
-        mark("line", {"strokeWidth": 1.6}, x=x, y=y, **styles),
-        mark("circle", {"opacity": 0, "size": 90}, x=x, y=y, tooltip=details),
+        mark("area", {"opacity": 0.13}, x=across, y=up | {"field": "lo"}, y2={"field": "hi"}, color=styles["color"]),
+        mark("line", {"strokeWidth": 1.6}, x=across, y=up, tooltip=tooltip(*rows), **styles),
     ]

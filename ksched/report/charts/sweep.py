@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
+from dataclasses import replace
 
 import pandas as pd
 
@@ -15,15 +16,18 @@ from ksched.report.charts.figure import VERDICT_COLOURS, Figure, Spec
 from ksched.report.charts.markers import marked_line_styles
 from ksched.report.charts.spec import (
     DASHES,
-    change_name,
+    Quantity,
     chart,
+    interval_name,
     line_styles,
     mark,
     number,
+    scaled,
+    subset_note,
     tooltip,
-    with_unit,
+    with_note,
 )
-from ksched.report.page.numbers import rounds_away, scale
+from ksched.report.page.numbers import rounds_away, scale, with_unit
 from ksched.report.views.sweep_points import changes_workload, sweep
 
 GUARDRAILS = "guardrails"
@@ -51,7 +55,7 @@ def sweeps(comparison: Comparison) -> list[Figure]:
         points = sweep(comparison, axis, [primary, *others])
         figures += _crossing_figure(comparison, axis, axis_scale)
         if len(comparison.workloads) == 1:
-            changed = [column for column in others if not _is_flat(rows_of(points, column))]
+            changed = [column for column in others if not _is_flat(comparison, points, column)]
             figures += _by_metric(comparison, axis, points, [primary, *changed][:HEADLINES])
             continue
         figures += _by_setting(comparison, axis, points)
@@ -60,8 +64,11 @@ def sweeps(comparison: Comparison) -> list[Figure]:
     return figures
 
 
-def _is_flat(points: pd.DataFrame) -> bool:
-    lines = points.groupby("line")["y"]
+def _is_flat(comparison: Comparison, points: pd.DataFrame, column: MetricColumn) -> bool:
+    """Return whether no line changes along the axis, other than by measuring different jobs."""
+    base = comparison.mean(comparison.baseline, comparison.workloads[0], column.metric, column.part)
+    points = rows_of(points, column)
+    lines = (base + points["diff"]).groupby(points["line"].to_numpy())
     return all(map(rounds_away, lines.min(), lines.max()))
 
 
@@ -72,7 +79,7 @@ def _by_metric(
     data = _metric_panels(comparison, points, columns)
     if not len(data):
         return []
-    spec = _curves(comparison, axis, data, 170)
+    spec = _curves(comparison, axis, data, columns, 170)
     return [Figure(f"sweep-{axis}", f"Sweep of {axis}", _caption(comparison, axis, data), spec)]
 
 
@@ -88,7 +95,7 @@ def _by_setting(comparison: Comparison, axis: str, points: pd.DataFrame) -> list
     caption = _caption(comparison, axis, data)
     if not shares_y:
         caption += " The panels have different scales."
-    spec = _curves(comparison, axis, data, 260, y_title=title, shares_y=shares_y)
+    spec = _curves(comparison, axis, data, [column], 260, y_title=title, shares_y=shares_y)
     return [Figure(f"sweep-{axis}", f"{column.title} against {axis}", caption, spec)]
 
 
@@ -99,7 +106,7 @@ def _guardrails(
     data = _metric_panels(comparison, points, columns)
     if not len(data):
         return []
-    spec = _curves(comparison, axis, data, 95)
+    spec = _curves(comparison, axis, data, columns, 95)
     if data["setting"].nunique() == 2:  # keep each metric in one row
         spec["columns"] = 2
         spec["spec"]["width"] = 400
@@ -120,10 +127,10 @@ def _metric_panels(comparison: Comparison, points: pd.DataFrame, columns: Sequen
 
 def _in_readable_unit(comparison: Comparison, points: pd.DataFrame, column: MetricColumn) -> tuple[pd.DataFrame, str]:
     """Return a metric's points in a unit that suits their size, and its title with that unit."""
-    data = rows_of(points, column).drop(columns=["metric", "part"])
+    data = rows_of(points, column).drop(columns=["part", "diff"]).assign(metric=column.title)
     unit = comparison.metrics[column.metric].unit_of(column.part)
     shown = scale(unit, *data["y"])
-    data[["y", "lo", "hi", "own"]] /= shown.factor
+    data[["y", "lo", "hi"]] /= shown.factor
     return data, with_unit(heading(comparison, column, marked=False), shown.suffix.strip() or unit)
 
 
@@ -131,13 +138,14 @@ def _curves(
     comparison: Comparison,
     axis: str,
     data: pd.DataFrame,
+    columns: Sequence[MetricColumn],
     height: int,
     *,
     y_title: str | None = None,
     shares_y: bool = False,
 ) -> Spec:
     """Draw points as lines with markers and bands, in the panels that their column ``panel`` names."""
-    x, x_factor = _x_encoding(axis, axis_scales(comparison.results)[axis].unit, data["x"].tolist())
+    x, swept = _x_encoding(axis, axis_scales(comparison.results)[axis].unit, data["x"].tolist())
     y = number("y", y_title, scale={"zero": False, "padding": 8, "nice": False}, axis={"tickCount": 5})
     lines = list(dict.fromkeys(data["line"]))
     styles = marked_line_styles("line", _in_policy_order(comparison, lines), comparison.baseline, lines)
@@ -145,7 +153,12 @@ def _curves(
         styles["color"]["legend"] = styles["strokeDash"]["legend"] = None
     colour = styles["color"]
 
-    details = tooltip("line", x=x["title"], y="value", lo="95% CI, lower", hi="95% CI, upper", own="mean")
+    band_name = "95% CI"
+    notes = [subset_note(comparison, comparison.workloads, columns)]
+    if not changes_workload(comparison, axis) and (data["lo"] < data["hi"]).any():
+        band_name = f"Baseline plus the {interval_name(comparison)}"
+        notes.insert(0, f"Points: the values in the tables. Bands: the baseline plus the {interval_name(comparison)}.")
+    details = tooltip(line="Policy") + tooltip(swept, "metric", text="Value", interval=band_name)
     marker = {"filled": True, "size": 55, "opacity": 1}
     interval: Spec = {"x": x, "y": y | {"field": "lo"}, "y2": {"field": "hi"}, "color": colour}
     # Overlapping bands add up, and must stay lighter than the lines in greyscale.
@@ -166,12 +179,12 @@ def _curves(
             outline = {"shape": shape, "size": 260, "color": VERDICT_COLOURS["incomparable"]}
             layers.append(mark("point", outline, where=f"datum.{flag}", x=x, y=y))
 
-    data = _divided(data.assign(x=data["x"] / x_factor), comparison.baseline).drop(columns="setting")
+    data = _divided(data.assign(x=data["x"] / swept.factor), comparison.baseline).drop(columns="setting")
     if not any(data["panel"]):
-        return chart(data, layers, height) | {"width": 620}
+        return with_note(chart(data, layers, height) | {"width": 620}, *notes)
     spec = chart(data, layers, height, panels="panel", independent="" if shares_y else "y")
     spec["resolve"]["axis"] = {"x": "independent"}
-    return spec
+    return with_note(spec, *notes)
 
 
 def _in_policy_order(comparison: Comparison, lines: Sequence[str]) -> Sequence[str]:
@@ -198,12 +211,10 @@ def _divided(data: pd.DataFrame, baseline: str) -> pd.DataFrame:
 def _caption(comparison: Comparison, axis: str, data: pd.DataFrame) -> str:
     if changes_workload(comparison, axis):
         sentences = _describe_bands(comparison, data)
+    elif axis in comparison.compared:
+        sentences = [f"Diamond and dashed line: the baseline, {comparison.baseline}."]
     else:
-        sentences = [f"Baseline plus the {change_name(comparison)} with its unadjusted 95% CI; without one, the mean."]
-        if axis in comparison.compared:
-            sentences.append(f"Diamond and dashed line: the baseline, {comparison.baseline}.")
-        else:
-            sentences.append(f"Every point is paired with {comparison.baseline}.")
+        sentences = [f"Every point is paired with {comparison.baseline}."]
     if data["less_work"].any():
         sentences.append("A ringed point did less work than another or exceeds a risk limit, and cannot be the best.")
     if data["objection"].any():
@@ -222,12 +233,14 @@ def _describe_bands(comparison: Comparison, data: pd.DataFrame) -> list[str]:
     return sentences
 
 
-def _x_encoding(axis: str, unit: str, positions: Sequence[float]) -> tuple[Spec, float]:
-    """Return the encoding of a swept axis, and the size of the unit in which it shows the positions."""
+def _x_encoding(axis: str, unit: str, positions: Sequence[float]) -> tuple[Spec, Quantity]:
+    """Return the encoding of a swept axis, and its quantity."""
     shown = scale(unit, min(filter(None, positions), default=0.0))
     points = sorted({position / shown.factor for position in positions})
     ticks = {"values": points, "grid": False, "labelExpr": "format(datum.value, ',')", "labelOverlap": True}
-    return number("x", with_unit(axis, shown.suffix.strip()), scale=_scale(points), axis=ticks), shown.factor
+    digits = max(len(f"{point:f}".rstrip("0").partition(".")[2]) for point in points)
+    swept = scaled("x", axis, replace(shown, digits=digits))
+    return swept.channel(scale=_scale(points), axis=ticks), swept
 
 
 def _crossing_figure(comparison: Comparison, axis: str, axis_scale: AxisScale) -> list[Figure]:
@@ -242,13 +255,13 @@ def _crossing_figure(comparison: Comparison, axis: str, axis_scale: AxisScale) -
     frame = sweep(comparison, axis, [column])
     lines = list(dict.fromkeys(frame["line"]))
     unit = comparison.metrics[column.metric].unit_of(column.part)
-    shown = scale(unit, *frame["own"][frame["baseline"] == 1])
-    x, x_factor = _x_encoding(axis, axis_scale.unit, frame["x"].tolist())
-    data = frame[["line", "setting", "swept"]].assign(x=frame["x"] / x_factor, y=frame["own"] / shown.factor)
+    shown = scale(unit, *frame["y"][frame["baseline"] == 1])
+    x, swept = _x_encoding(axis, axis_scale.unit, frame["x"].tolist())
+    data = frame[["line", "setting", "swept", "text"]].assign(x=frame["x"] / swept.factor, y=frame["y"] / shown.factor)
     title = with_unit(heading(comparison, column, marked=False), shown.suffix.strip() or unit)
     y = number("y", title, scale=_scale(data["y"].tolist()), axis={"tickCount": 5, "grid": False})
     styles = line_styles("line", lines, comparison.baseline, lines)
-    details = tooltip("line", x=x["title"], y=title)
+    details = tooltip(line="Policy") + tooltip(swept, text=column.title)
     dot = {"size": 55, "opacity": 1}
     layers = [
         mark("line", {"strokeWidth": 1.6}, x=x, y=y, **styles),
@@ -258,11 +271,12 @@ def _crossing_figure(comparison: Comparison, axis: str, axis_scale: AxisScale) -
     positions = axis_scale.positions
     ends = {positions[before.value]: positions[after.value] for before, after in curves[0].crossings}
     if ends:
-        data["until"] = frame["x"].drop_duplicates().map(ends) / x_factor
+        data["until"] = frame["x"].drop_duplicates().map(ends) / swept.factor
         shade = {"color": "gray", "opacity": 0.15}
         layers.insert(0, mark("rect", shade, where="datum.until > 0", x=x, x2={"field": "until"}))
         caption += f" In the shaded range, the mean of {curves[0].name} crosses that of {comparison.baseline}."
     spec = chart(data, layers, 240, panels="setting" if any(data["setting"]) else "")
+    spec = with_note(spec, subset_note(comparison, comparison.workloads, [column]))
     return [Figure(f"crossing-{axis}", "Effect of the decision time", caption, spec)]
 
 

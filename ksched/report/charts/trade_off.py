@@ -1,15 +1,17 @@
-"""Plot the metric of the question against the cost that differs most, and mark the dominated policies."""
+"""Plot two metrics against each other, and mark the dominated policies."""
 
 from __future__ import annotations
 
 import itertools
 import math
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import NamedTuple
 
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.primary import chosen_metrics
 from ksched.report.analysis.risks import Risk
 from ksched.report.answer.columns import columns_of
 from ksched.report.answer.differences import differs_visibly, shown_bound
@@ -18,8 +20,9 @@ from ksched.report.answer.leaders import gaps_beside
 from ksched.report.answer.record import SMALL_CHANGE, MetricColumn
 from ksched.report.answer.selection import by_swept_policy, swept_values
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure, Spec
-from ksched.report.charts.spec import chart, mapped, mark, number, tooltip, with_unit
-from ksched.report.page.numbers import listed, scale
+from ksched.report.charts.spec import Quantity, chart, mapped, mark, scaled, subset_note, tooltip, with_note
+from ksched.report.page.numbers import Scale, listed
+from ksched.report.page.tables import column_scale
 
 _SHAPES = ("circle", "square", "triangle-up", "diamond", "triangle-down", "cross", "triangle-right", "triangle-left")
 _LABEL_SIZE = (0.12, 0.07)
@@ -27,14 +30,19 @@ _LABEL_SIZE = (0.12, 0.07)
 
 
 class Axis(NamedTuple):
-    """A title with its unit, and whether "lower" or "higher" is better."""
+    """A title, the direction that is better, as for a metric, and the number format that the points are scaled to."""
 
     title: str
     better: str = "lower"
+    shown: Scale | None = None
 
     def loss(self, value: float) -> float:
         """Turn a value into one that is lower if it is better."""
         return value if self.better == "lower" else -value
+
+    def quantity(self, field: str) -> Quantity:
+        """Describe the column with its values."""
+        return scaled(field, self.title, self.shown) if self.shown else Quantity(field, self.title)
 
 
 class Point(NamedTuple):
@@ -47,17 +55,24 @@ class Point(NamedTuple):
     is_barred: bool = False
 
 
-def trade_off(comparison: Comparison, workload: str) -> list[Figure]:
-    """Draw the trade-off on a workload; nothing if no cost differs."""
-    answer = comparison.answer.column
-    if comparison.metrics[answer.metric].better == "none":
+def trade_off(
+    comparison: Comparison, workload: str, x: MetricColumn | None = None, y: MetricColumn | None = None
+) -> list[Figure]:
+    """Draw two metrics of a workload; nothing without a second one.
+
+    By default, they are the first two primary metrics that the user named, or else the first and its main cost.
+    """
+    asked = [comparison.answer.column]
+    if comparison.declared and not chosen_metrics(comparison.results):
+        asked += columns_of(comparison, comparison.primary)
+    answer = y or next((column for column in asked if column != x), None)
+    if answer is None:
         return []
-    cost = main_cost(comparison, workload)
-    if cost is None:
+    cost = x or next((column for column in asked if column != answer), None) or main_cost(comparison, workload, answer)
+    if cost is None or not (means := _means(comparison, workload, cost, answer)):
         return []
-    means = _means(comparison, workload, cost)
-    cost_axis, cost_factor = _axis(comparison, cost, [pair[0] for pair in means.values()])
-    value_axis, value_factor = _axis(comparison, answer, [pair[1] for pair in means.values()])
+    cost_axis, cost_factor = _axis(comparison, workload, cost)
+    value_axis, value_factor = _axis(comparison, workload, answer)
 
     points = []
     colours = {}
@@ -81,7 +96,7 @@ def trade_off(comparison: Comparison, workload: str) -> list[Figure]:
     for risk in _exceeded_risks(comparison, workload)[:1]:
         if risk.metric == cost.metric:
             figure.spec["layer"] += _limit_marks(risk.limit / cost_factor)
-    return [figure]
+    return [replace(figure, spec=with_note(figure.spec, subset_note(comparison, [workload], [cost, answer])))]
 
 
 def _exceeded_risks(comparison: Comparison, workload: str) -> list[Risk]:
@@ -97,9 +112,10 @@ def _limit_marks(limit: float) -> list[Spec]:
     ]
 
 
-def _means(comparison: Comparison, workload: str, cost: MetricColumn) -> dict[str, tuple[float, float]]:
+def _means(
+    comparison: Comparison, workload: str, cost: MetricColumn, answer: MetricColumn
+) -> dict[str, tuple[float, float]]:
     """Return the cost and the value in the answer's metric of each policy that has both."""
-    answer = comparison.answer.column
     means = {}
     for policy in comparison.policies:
         own_cost, value = (comparison.mean(policy, workload, column.metric, column.part) for column in (cost, answer))
@@ -108,21 +124,21 @@ def _means(comparison: Comparison, workload: str, cost: MetricColumn) -> dict[st
     return means
 
 
-def _axis(comparison: Comparison, column: MetricColumn, values: Sequence[float]) -> tuple[Axis, float]:
-    metric = comparison.metrics[column.metric]
-    shown = scale(metric.unit_of(column.part), *values)
-    return Axis(with_unit(column.title, shown.suffix.strip()), metric.better), shown.factor
+def _axis(comparison: Comparison, workload: str, column: MetricColumn) -> tuple[Axis, float]:
+    shown = column_scale(comparison, [column], [workload])
+    return Axis(column.title, comparison.metrics[column.metric].better, shown), shown.factor
 
 
-def main_cost(comparison: Comparison, workload: str) -> MetricColumn | None:
+def main_cost(comparison: Comparison, workload: str, answer: MetricColumn) -> MetricColumn | None:
     """Choose the risk that bars a policy, or else the cost that differs most, unless it only repeats their order."""
-    answer = comparison.answer.column
+    if comparison.metrics[answer.metric].better == "none":
+        return None
     value_axis = Axis("", comparison.metrics[answer.metric].better)
     barring = [risk.metric for risk in _exceeded_risks(comparison, workload)[:1]]
     weights = {}
     of_risks = columns_of(comparison, [(name, "") for name in barring])
     for column in (*of_risks, *trade_off_metrics(comparison, answer)):
-        means = _means(comparison, workload, column).values()
+        means = _means(comparison, workload, column, answer).values()
         if column == answer or len(means) < 2 or not differs_visibly(comparison, workload, column):
             continue
         if column.metric in barring:
@@ -159,10 +175,13 @@ def trade_off_figure(
     policies = list(frame["policy"].unique())
     colour = mapped("policy", dict(zip(policies, itertools.cycle(colours))), "circle")
     shape = mapped("policy", dict(zip(policies, itertools.cycle(_SHAPES))), "circle")
-    x = _channel("cost", cost, frame["cost"].tolist())
-    y = _channel("value", value, [*frame["value"], bound])
+    across = cost.quantity("cost")
+    up = value.quantity("value")
+    x = _channel(across, frame["cost"].tolist())
+    y = _channel(up, [*frame["value"], bound])
 
-    details = tooltip("policy", "label", "standing", cost=cost.title, value=value.title)
+    frame["name"] = [": ".join(filter(None, [point.policy, point.label])) for point in points]
+    details = tooltip(name="Policy") + tooltip(up, across, "standing")
     style = {"size": 110, "opacity": 1, "strokeWidth": 1.6}
     channels = {"x": x, "y": y, "color": colour, "shape": shape, "tooltip": details}
     layers = [
@@ -181,7 +200,7 @@ def trade_off_figure(
         caption += " One that did less work, broke a rule or exceeds a risk limit is hollow too."
     # A figure's file has no caption, so the marks are named in place.
     if hollow:
-        x["axis"]["title"] = [cost.title, f"Hollow: {' or '.join(hollow)}"]
+        x["axis"]["title"] = [across.title, f"Hollow: {' or '.join(hollow)}"]
     if not math.isnan(bound):
         layers.append(mark("rule", {"strokeDash": [4, 4], "color": NEUTRAL}, where="!datum.order", y={"datum": bound}))
         label = {"text": "lower bound", "color": NEUTRAL, "align": "right", "baseline": "bottom", "dy": -2}
@@ -192,6 +211,8 @@ def trade_off_figure(
 def _standing(point: Point, points: Sequence[Point], cost: Axis, value: Axis) -> str:
     if point.is_barred:
         return "incomparable"
+    if "none" in (cost.better, value.better):
+        return "not dominated"
     for other in points:
         leads = (cost.loss(point.cost - other.cost), value.loss(point.value - other.value))
         if not other.is_barred and min(leads) >= 0 and max(leads) > 0:
@@ -220,7 +241,7 @@ def _labels(points: Sequence[Point], is_below: Sequence[int]) -> list[str]:
     return texts
 
 
-def _channel(field: str, axis: Axis, values: Sequence[float]) -> Spec:
+def _channel(quantity: Quantity, values: Sequence[float]) -> Spec:
     extent = pd.Series(values).agg(["min", "max"]).tolist()
     limits = {"domain": extent, "zero": False, "nice": False, "padding": 18}
-    return number(field, axis.title, scale=limits, axis={"tickCount": 5})
+    return quantity.channel(scale=limits, axis={"tickCount": 5})

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.grid import labelled
 from ksched.report.answer.differences import from_baseline
 from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import headline
@@ -113,6 +114,14 @@ def _interval(comparison: Comparison, policy: str, workload: str, column: Metric
     return range_text(difference.evidence.typical, difference.unit)
 
 
+def _policy_title(comparison: Comparison, policy: str) -> str:
+    """Name a policy. If one parameter is compared, its values get its name: "weight 5"."""
+    axis, *others = (*comparison.compared, *comparison.variants)
+    if others or policy not in comparison.policies:
+        return policy
+    return labelled(axis, policy)
+
+
 def _change(cell: Cell) -> str:
     return f"{cell.small}*" if cell.is_significant else cell.small
 
@@ -130,7 +139,7 @@ def _metrics_as_rows(comparison: Comparison) -> list[_Group] | None:
             rows.append(("\N{NO-BREAK SPACE}" * 3 + "95% CI", intervals))
     groups = [[_Column("Metric", [title for title, _ in rows])]]
     for position, policy in enumerate(table.columns):
-        values = _Column(policy, [cells[position].text for _, cells in rows])
+        values = _Column(_policy_title(comparison, policy), [cells[position].text for _, cells in rows])
         changes = _Column("Change", [_change(cells[position]) for _, cells in rows])
         groups.append([values, changes] if any(changes.cells) else [values])
     return groups if sum(map(_group_width, groups)) <= _LINE else None
@@ -146,7 +155,7 @@ def _policies_as_rows(comparison: Comparison) -> list[_Group]:
             by_metric.setdefault(column, {})[workload, policy] = cell
     rows = list(dict.fromkeys(row for cells in by_metric.values() for row in cells))
     rows.sort(key=lambda row: comparison.workloads.index(row[0]))
-    groups = [[_Column("Policy", [policy for _, policy in rows])]]
+    groups = [[_Column("Policy", [_policy_title(comparison, policy) for _, policy in rows])]]
     if len(comparison.workloads) > 1:
         names = [answer.workloads[workload] for workload, _ in rows]
         groups[0].insert(0, _Column(answer.workload_noun.capitalize(), names))
@@ -216,7 +225,7 @@ def _notes(comparison: Comparison, columns: Sequence[_Column]) -> list[str]:
     printed = " ".join(text for column in columns for text in (column.heading, *column.cells))
     interval = "change" if comparison.is_resampled else f"typical change in one {comparison.replicate_name}"
     notes = {
-        "Change": f"Changes are from {comparison.baseline}.",
+        "Change": f"Changes are from {_policy_title(comparison, comparison.baseline)}.",
         " pp": "pp: percentage points.",
         "95% CI": f"CI: confidence interval of the {interval}, unadjusted.",
         "*": "*: significant; only primary metrics are tested.",

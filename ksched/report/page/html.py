@@ -7,12 +7,12 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import cache
-from itertools import chain
+from itertools import chain, pairwise
 from typing import TYPE_CHECKING, Any
 
 from markupsafe import Markup, escape
 
-from ksched.common.readings import distinct, stored_readings
+from ksched.common.readings import Reading, distinct, stored_readings
 from ksched.common.result_directory.layout import kubernetes_of
 from ksched.common.shell import quoted
 from ksched.report import charts
@@ -28,6 +28,7 @@ from ksched.report.cache import chart_library
 from ksched.report.charts.sweep import GUARDRAILS
 from ksched.report.data.results import Run
 from ksched.report.page import validity
+from ksched.report.page.files import PageFiles, figure_anchor
 from ksched.report.page.first_page import first_figures
 from ksched.report.page.numbers import NOTHING, scale
 from ksched.report.page.overview import (
@@ -46,6 +47,7 @@ from ksched.report.page.tables import (
     Section,
     job_counts,
     legends,
+    means_table,
     metric_headers,
     metric_rows,
     policy_table,
@@ -61,11 +63,12 @@ if TYPE_CHECKING:
 
 MAX_HEADS = 5
 """Primary metrics that get a table of their own."""
-SPEC_BUDGET = 2_500_000
+SPEC_BUDGET = 4_000_000
 """Characters of chart specifications in the page; workloads beyond it are drawn in files only."""
 MAX_CARDS = 12
 """Maximum number of policies described individually."""
 _MAX_UNBROKEN = 16
+_DIVERGENCE_FILES = ("divergence.csv", "divergence_scores.csv")
 STATISTICS_PAGE = "docs/background/statistics.md"
 _CODE = re.compile(r"(?<![\w`])(?::[a-z]+:(?=`))?(?P<marks>``?)(?P<code>[^`\n]+)(?P=marks)(?![\w`])")
 """Text in one or two backticks, after a Sphinx role if there is one. A backtick within a word is not a mark."""
@@ -76,6 +79,7 @@ def render(
     figures: Mapping[str, Sequence[charts.Figure]],
     divergences: Sequence[Divergence] = (),
     sections: Mapping[str, Sequence[Section]] | None = None,
+    files: PageFiles | None = None,
 ) -> str:
     """Render the page.
 
@@ -84,6 +88,7 @@ def render(
         figures: The figures of each workload that is shown in detail; those under "" are about all workloads.
         divergences: Where each policy first diverges from the baseline.
         sections: The sections of those workloads.
+        files: Names the files that the page links to, and collects those that have yet to be written.
     """
     multiple = len(comparison.workloads) > 1
     main = comparison.answer.columns
@@ -92,17 +97,18 @@ def render(
     sections = sections or {}
     detailed = [workload for workload in comparison.workloads if workload in figures or not multiple]
     figures = _within_budget(figures, sections)
-    overview = [(_figure_id(comparison, "", figure), figure) for figure in figures.get("", ())]
+    overview = [(figure_anchor(comparison, "", figure), figure) for figure in figures.get("", ())]
     leading = _leading(overview)
     picture = leading
     if not multiple:
         (only,) = comparison.workloads
         own = [*figures.get(only, ()), *(figure for part in sections.get(only, ()) for figure in part.figures)]
         chosen = first_figures(comparison, own if only in figures else (), has_sweep=bool(leading))
-        picture = [*((_figure_id(comparison, only, figure), figure) for figure in chosen), *leading]
+        picture = [*((figure_anchor(comparison, only, figure), figure) for figure in chosen), *leading]
     drawn = [(w, f) for w in figures for f in (*figures[w], *(g for part in sections.get(w, ()) for g in part.figures))]
-    specs = {_figure_id(comparison, workload, figure): figure.spec for workload, figure in drawn}
+    specs = {figure_anchor(comparison, workload, figure): figure.spec for workload, figure in drawn}
     return _template("report.html.j2").render(
+        files=files or PageFiles(),
         name=comparison.results.name,
         question=comparison.results.question,
         finding=headline(comparison.answer),
@@ -113,7 +119,7 @@ def render(
         warnings=validity.warnings(comparison),
         import_notes=validity.import_notes(comparison),
         imports=comparison.results.plan.get("imports", {}),
-        readings=distinct(stored_readings(comparison.results.plan)),
+        readings=list(map(_reading_table, distinct(stored_readings(comparison.results.plan)))),
         baseline=comparison.baseline,
         description=known[comparison.baseline],
         policies=[(p, known[p], _moved(comparison, p)) for p in comparison.policies[1 : MAX_CARDS + 1]],
@@ -135,14 +141,13 @@ def render(
         whole=whole(comparison),
         seeds=validity.describe_seed_variation(comparison),
         horizon=validity.horizon(comparison),
-        censoring_columns=validity.CENSORING,
-        censoring=validity.censoring_table(comparison),
+        censoring=_censoring_table(comparison),
         different_pods=validity.different_pods(comparison),
         failed_metrics=[str(error.message) for error in comparison.failed_metrics.values()],
         unpaired=comparison.unpaired,
-        failed=comparison.results.failed,
+        failed=_failed_table(comparison),
         runs=[[run.run_id, *map("=".join, run.axes.items())] for run in comparison.results.finished],
-        choices=comparison.results.plan.get("choices", ()),
+        choices=_choices_table(comparison),
         provenance=_provenance(comparison),
         tested=validity.tested_text(comparison),
         themes=_script_json({"light": charts.theme(dark=False), "dark": charts.theme(dark=True)}),
@@ -189,7 +194,7 @@ def _breakable(text: str) -> Markup:
     """Let a long name break between its words, and a pair of values between the two."""
     if len(text) <= _MAX_UNBROKEN:
         return Markup(with_code(text))
-    return Markup(re.sub(r"(?<=[a-z]{2})(?=[A-Z])|(?<=_)|(?<= vs )", "<wbr>", str(with_code(text))))
+    return Markup(re.sub(r"(?<=[a-z]{2})(?=[A-Z])|(?<=[_/])|(?<= vs )", "<wbr>", str(with_code(text))))
 
 
 @cache
@@ -209,11 +214,6 @@ def _script_json(value: Any) -> str:
     """Encode JSON that is safe inside a script element."""
     text = json.dumps(value, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
     return text.replace("<", "\\u003c").replace("\u2028", "\\u2028").replace("\u2029", "\\u2029")
-
-
-def _figure_id(comparison: Comparison, workload: str, figure: charts.Figure) -> str:
-    place = comparison.workloads.index(workload) + 1 if workload else 0
-    return f"figure-{place}-{figure.name}"
 
 
 def _context(comparison: Comparison) -> list[tuple[str, str]]:
@@ -262,16 +262,15 @@ def _workload(
     on_first_screen: Sequence[tuple[str, charts.Figure]],
 ) -> dict[str, Any]:
     position = comparison.workloads.index(workload)
-    missed = unscheduled_table(comparison, workload)
 
     def remaining(group: Sequence[charts.Figure]) -> list[tuple[str, charts.Figure]]:
-        named = [(_figure_id(comparison, workload, figure), figure) for figure in group]
+        named = [(figure_anchor(comparison, workload, figure), figure) for figure in group]
         return [one for one in named if figures is not None and one not in on_first_screen]
 
     parts = [(part, remaining(part.figures)) for part in sections]
     return {
         "id": f"workload-{position + 1}",
-        "name": workload,
+        "name": comparison.answer.workloads[workload],
         "described": describe_workload(comparison, workload),
         "gantt": gantt(comparison, workload),
         "tied": cannot_separate(comparison, workload),
@@ -280,12 +279,49 @@ def _workload(
         "sections": [(part, drawn) for part, drawn in parts if drawn or part.sentences or part.tables],
         "undrawn": figures is None,
         "divergences": [(one.sentence, _score_tables(one)) for one in divergences if one.workload == workload],
-        "missed_columns": [str(c) for c in missed.columns],
-        "missed": [
-            (str(reason), [scale("pods", *row).plain(float(v)) for v in row])
-            for reason, row in zip(missed.index, missed.to_numpy().tolist(), strict=True)
-        ],
+        "unscheduled": _unscheduled_table(comparison, workload),
     }
+
+
+def _unscheduled_table(comparison: Comparison, workload: str) -> Matrix:
+    means = unscheduled_table(comparison, workload)
+    table = means_table("Unscheduled pods by reason", means, "last reason", "pods")
+    return replace(table, note="Mean per run.", files=["summary.csv"])
+
+
+def _censoring_table(comparison: Comparison) -> Matrix:
+    rows = [(policy, list(map(Cell, values))) for policy, values in validity.censoring_table(comparison)]
+    return Matrix("", validity.CENSORING, rows, "pods per run", files=["censoring.csv"])
+
+
+def _reading_table(reading: Reading) -> Matrix:
+    """Show the first rows of a user's table, below what each column was read as."""
+    title = f"How {reading.name} was read"
+    if any(column.option for column in reading.columns):
+        title += "; ? marks an assumed unit"
+    rows = [("read as", [Cell(column.meaning, tone="chosen") for column in reading.columns])]
+    first_rows = zip(*(column.values for column in reading.columns), strict=True)
+    rows += [("", list(map(Cell, values))) for values in first_rows]
+    return Matrix(title, [column.header for column in reading.columns], rows, "column")
+
+
+def _failed_table(comparison: Comparison) -> Matrix:
+    rows = [
+        (run.run_id, _prose_cells(" ".join(map("=".join, run.axes.items())), run.error))
+        for run in comparison.results.failed
+    ]
+    note = "The whole traceback is in runs/RUN.failed/traceback.txt; the next invocation tries these runs again."
+    return Matrix("Failed runs", ["axes", "error"], rows, "run", note)
+
+
+def _choices_table(comparison: Comparison) -> Matrix:
+    choices = comparison.results.plan.get("choices", ())
+    rows = [(choice["key"], _prose_cells(choice["value"], choice["reason"])) for choice in choices]
+    return Matrix("What ksched chose", ["value", "reason"], rows, "key that changes it")
+
+
+def _prose_cells(*texts: object) -> list[Cell]:
+    return [Cell(str(text), tone="text") for text in texts]
 
 
 def _score_tables(one: Divergence) -> list[Matrix]:
@@ -299,7 +335,7 @@ def _score_tables(one: Divergence) -> list[Matrix]:
         plugins = list(dict.fromkeys(plugin for verdict in by_node.values() for plugin in verdict["scores"]))
         rows = [(node, _score_cells(verdict, plugins, node == chosen)) for node, verdict in by_node.items()]
         if rows:
-            tables.append(Matrix(f"Scores under {judge}", [*plugins, "total"], rows, "node"))
+            tables.append(Matrix(f"Scores under {judge}", [*plugins, "total"], rows, "node", files=_DIVERGENCE_FILES))
     return tables
 
 
@@ -356,12 +392,22 @@ def render_statistics(comparison: Comparison) -> str:
     # Other pages of the documentation are not here.
     text = re.sub(r"\[([^\]]+)\]\((?![a-z]+:|#)[^)]*\)", r"\1", text)
     text = re.sub(r"<!--.*?-->\n?", "", text, flags=re.DOTALL)
+    markdown = MarkdownIt("commonmark", {"html": False}).enable("table")
+    tokens = markdown.parse(text)
+    for opening, content in pairwise(tokens):
+        if opening.type == "heading_open":
+            opening.attrSet("id", _slug(content.content))
     names = comparison.per_run.dropna(subset=["value"])["metric"].unique()
     return _template("statistics.html.j2").render(
         name=comparison.results.name,
-        document=MarkdownIt("commonmark", {"html": False}).enable("table").render(text),
+        document=markdown.renderer.render(tokens, markdown.options, {}),
         metrics=[(comparison.metrics[name].heading(), comparison.metrics[name]) for name in names],
     )
+
+
+def _slug(heading: str) -> str:
+    """Return the anchor that the manual gives a heading."""
+    return re.sub(r"[-\s]+", "-", re.sub(r"[^\w\s-]", "", heading).strip().lower())
 
 
 def _template(name: str) -> Template:
@@ -375,7 +421,8 @@ def _template(name: str) -> Template:
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    environment.filters |= {"unbroken": _unbroken, "plain": plain, "breakable": _breakable}
+    environment.filters |= {"unbroken": _unbroken, "plain": plain, "breakable": _breakable, "slug": _slug}
+    environment.filters["csv_path"] = "tables/{}.csv".format
     return environment.get_template(name)
 
 

@@ -15,7 +15,7 @@ FEW = 0.01
 """Changes below this many percent are reported only as being below it."""
 MIN_P = 0.001
 _TIME_UNITS = ((86_400.0 * 2, 86_400.0, "d"), (7_200.0, 3_600.0, "h"), (120.0, 60.0, "min"), (1.0, 1.0, "s"))
-_THOUSANDTHS = {"kWh": "Wh", "kg": "g"}
+_THOUSANDTHS = {"kWh": "Wh", "kW": "W", "kg": "g"}
 
 
 @dataclass(frozen=True)
@@ -201,6 +201,11 @@ def _percent_scale(percent: float) -> Scale:
     while digits < 6 and size < 100 <= round(size, digits):
         digits += 1
     return _resolving(Scale(1.0, digits, ""), size, 6)
+
+
+def with_unit(title: str, unit: str) -> str:
+    """Add a unit to a title, unless the title names it."""
+    return title if not unit or unit in title.lower().split() else f"{title} ({unit})"
 
 
 def listed(items: Sequence[str]) -> str:

@@ -7,7 +7,7 @@ import math
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pandas as pd
 
@@ -17,7 +17,6 @@ from ksched.report.answer.columns import columns_of, headline_columns
 from ksched.report.answer.differences import VERDICTS, from_baseline, is_marked_incomparable, is_of_subset
 from ksched.report.answer.record import Difference, MetricColumn
 from ksched.report.answer.sentences import VERDICT_NAMES, caveat
-from ksched.report.charts.figure import Figure
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import (
     Scale,
@@ -29,9 +28,14 @@ from ksched.report.page.numbers import (
     shared_scale,
 )
 
+if TYPE_CHECKING:
+    from ksched.report.charts.figure import Figure
+
 OTHER_PODS = "\N{DAGGER}"
 OTHER_PODS_LEGEND = f"{OTHER_PODS} policy vs baseline over the pods, jobs and replicates with a value under both"
 UNEQUAL_WORK = "\N{DOUBLE DAGGER}"
+METRIC_FILES = ("summary.csv", "comparison.csv")
+"""The tables with each metric's values, and with their changes."""
 _MAX_REASONS = 4
 
 
@@ -41,7 +45,7 @@ class Cell:
 
     Below a value, the second line is the change from the baseline's. The page and LaTeX show no more than these two.
     A terminal has no chart for the interval: it adds ``typical``, the test's own estimate, and shows ``with_interval``
-    for the change if the interval is that of the change itself.
+    for the change if the interval is that of the change itself. Tooltips show the ``interval`` alone.
     """
 
     text: str
@@ -51,22 +55,32 @@ class Cell:
     verdict: str = ""
     typical: str = ""
     with_interval: str = ""
+    interval: str = ""
 
     @property
     def is_significant(self) -> bool:
         """Whether its change has a verdict."""
         return self.tone in VERDICTS
 
+    @property
+    def in_one_line(self) -> str:
+        """Both of its texts, for a CSV file."""
+        return f"{self.text} ({self.small})" if self.small else self.text
+
 
 @dataclass(frozen=True)
 class Matrix:
-    """A table of cells with row and column headers; ``note`` appears below the table."""
+    """A table of cells with row and column headers; ``note`` appears below the table.
+
+    ``files`` are those in the report's folder ``tables`` that hold its numbers.
+    """
 
     title: str
     columns: Sequence[str]
     rows: Sequence[tuple[str, Sequence[Cell]]]
     corner: str = ""
     note: str = ""
+    files: Sequence[str] = ()
 
 
 def metric_table(comparison: Comparison, workload: str, metrics: Iterable[str]) -> list[Matrix]:
@@ -80,12 +94,12 @@ def metric_table(comparison: Comparison, workload: str, metrics: Iterable[str]) 
 def policy_table(comparison: Comparison, columns: Sequence[MetricColumn], workloads: Sequence[str]) -> Matrix:
     """Tabulate one row per workload and policy, with one unit per column."""
     scales = {column: column_scale(comparison, [column], workloads) for column in columns}
-    rows = [
-        (f"{w}: {p}" if len(workloads) > 1 else p, [metric_cell(comparison, p, w, c, scales[c]) for c in columns])
-        for w in workloads
-        for p in comparison.policies
-    ]
-    return Matrix("", [c.title for c in columns], rows, "workload: policy" if len(workloads) > 1 else "policy")
+    rows = []
+    for workload, policy in itertools.product(workloads, comparison.policies):
+        head = f"{comparison.answer.workloads[workload]}: {policy}" if len(workloads) > 1 else policy
+        rows.append((head, [metric_cell(comparison, policy, workload, column, scales[column]) for column in columns]))
+    corner = "workload: policy" if len(workloads) > 1 else "policy"
+    return Matrix("", [column.title for column in columns], rows, corner, files=METRIC_FILES)
 
 
 def column_scale(comparison: Comparison, columns: Sequence[MetricColumn], workloads: Sequence[str]) -> Scale:
@@ -136,7 +150,7 @@ def part_table(
         for part, head in heads.items()
         if part in columns
     ]
-    return [Matrix(title, comparison.policies, rows, note=note)] if rows else []
+    return [Matrix(title, comparison.policies, rows, note=note, files=METRIC_FILES)] if rows else []
 
 
 def metric_cell(
@@ -167,9 +181,9 @@ def metric_cell(
     if evidence.typical is not None and evidence.typical.size * difference.change.size < 0:
         typical = f"[{range_text(evidence.typical, difference.unit)}]"
     work_mark = UNEQUAL_WORK if is_marked_incomparable(comparison, row) else ""
-    interval = f"95% CI: {range_text(evidence.typical, difference.unit)}" if evidence.typical else ""
-    hint = "; ".join(filter(None, [verdict, interval, _hint(row)]))
-    cell = Cell(own, between + work_mark, difference.verdict, hint, verdict, typical)
+    interval = range_text(evidence.typical, difference.unit) if evidence.typical else ""
+    hint = "; ".join(filter(None, [verdict, interval and f"95% CI: {interval}", _hint(row)]))
+    cell = Cell(own, between + work_mark, difference.verdict, hint, verdict, typical, interval=interval)
     # The interval of a resampled trace belongs to its own change.
     if evidence.is_resampled and evidence.typical and evidence.typical.is_relative == difference.change.is_relative:
         return replace(cell, typical="", with_interval=typical + work_mark)
@@ -269,7 +283,9 @@ def job_counts(comparison: Comparison) -> Matrix:
     workloads = len(comparison.workloads)
     corner = "jobs" if workloads == 1 else f"jobs of {workloads} workloads"
     is_mean = len(comparison.seeds) > 1 and len(comparison.of_whole_replays) < workloads
-    return Matrix("", heads, rows, corner=f"{corner} per {comparison.replicate_name}" if is_mean else corner)
+    if is_mean:
+        corner += f" per {comparison.replicate_name}"
+    return Matrix("", heads, rows, corner, files=["summary.csv"])
 
 
 def _total(comparison: Comparison, policy: str, metric: str) -> float:
@@ -317,6 +333,8 @@ def metric_rows(comparison: Comparison, workload: str) -> list[MetricRows]:
         if metric == "unscheduled_by_reason" or (first is not None and (metric, part) not in first):
             continue
         definition = comparison.metrics[metric]
+        if not size and definition.parts_default == 0:  # a pool or an owner of another workload
+            continue
         shown = scale(definition.unit_of(part), size)
         if definition.unit == "s":  # all times in one unit
             shown = Scale(1.0, scale("", size).digits + (3 if 0 < size < 1 else 0), " s")

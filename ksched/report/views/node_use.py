@@ -269,6 +269,7 @@ class Gantt:
     Attributes:
         runs: Per policy, its name and one list per attribute of its bars, in order of start. ``node`` and ``job`` are
             positions in ``nodes`` and ``jobs``. ``gap`` (since the last start), ``duration`` and ``wait`` are in ms.
+            The page opens on the first two: the baseline, and the policy under study.
     """
 
     caption: str
@@ -291,7 +292,9 @@ def gantt(comparison: Comparison, workload: str) -> Gantt | None:
     if not runs:
         return None
     budget = BAR_BUDGET // len(comparison.workloads)
-    shown = list(runs)[: max(2, budget // max(1, *(run.counts.get("pods", 0) for run in runs.values())))]
+    order = dict.fromkeys([comparison.baseline, *comparison.answer.policies, *runs])
+    shown = [policy for policy in order if policy in runs]
+    shown = shown[: max(2, budget // max(1, *(run.counts.get("pods", 0) for run in runs.values())))]
     limit = budget // len(shown)
     bars, names = {}, set()
     for policy in shown:
@@ -300,11 +303,10 @@ def gantt(comparison: Comparison, workload: str) -> Gantt | None:
         names |= {*tables.nodes["node"].tolist(), *bars[policy]["node"].unique()}
     if not any(map(len, bars.values())):
         return None
-    first = runs[shown[0]]
-    replicate = "whole replay" if workload in comparison.continuous else first.replicate_label or f"seed {first.seed}"
+    replicate = replicate_title(comparison, workload, runs[shown[0]])
     caption = f"One bar per pod, coloured by job ({replicate}); a red end marks an interruption."
     if len(shown) < len(runs):
-        caption += f" Limited to the first {len(shown)} of {len(runs)} policies."
+        caption += f" Limited to {len(shown)} of {len(runs)} policies."
     if any(len(frame) > limit for frame in bars.values()):
         caption += f" Limited to the first {limit:,} pods that start under each policy."
         bars = {policy: frame[:limit] for policy, frame in bars.items()}
@@ -316,7 +318,7 @@ def gantt(comparison: Comparison, workload: str) -> Gantt | None:
             "node": positions(frame["node"], nodes).tolist(),
             "job": positions(frame["job"], jobs).tolist(),
             "gap": np.diff(frame["start"], prepend=0).tolist(),
-            **{name: frame[name].tolist() for name in ("duration", "wait", "interrupted")},
+            **{name: frame[name].tolist() for name in ("pod", "duration", "wait", "interrupted")},
         }
         for policy, frame in bars.items()
     ]
@@ -328,6 +330,6 @@ def pod_bars(run: RunTables) -> pd.DataFrame:
     times = (seconds(run.pods["t_create_us"]), seconds(run.pods["t_scheduled_us"]), end_seconds(run))
     created, start, end = (np.rint(1000 * values[run.held_node]).astype(np.int64) for values in times)
     interrupted = run.pods["outcome"].isin(states.INTERRUPTED).to_numpy(dtype=np.int8)[run.held_node]
-    bars = run.pods.loc[run.held_node, ["job", "node"]]
+    bars = run.pods.loc[run.held_node, ["pod", "job", "node"]]
     bars = bars.assign(start=start, duration=(end - start).clip(min=0), wait=start - created, interrupted=interrupted)
     return bars.sort_values("start", kind="stable")

@@ -15,6 +15,7 @@ from ksched.report.data.job_classes import end_seconds, seconds
 from ksched.report.data.measurements import kept
 from ksched.report.data.occupancy import integral, state_series
 from ksched.report.data.results import RunTables
+from ksched.report.page.numbers import with_unit
 
 MEASURES = ("allocated", "imbalance", "stranded")
 MAX_POINTS = 120
@@ -86,7 +87,7 @@ def queue_length(comparison: Comparison, workload: str) -> pd.DataFrame:
         total = integral(created[waited], left[waited], np.ones(waited.sum()), edges)
         return ((np.diff(total) / np.diff(edges)).round(9).clip(min=0),)
 
-    return binned(comparison, workload, "pods", ["Pending pods"], pending, until=max)
+    return binned(comparison, workload, "pods", {"Pending pods": "pods"}, pending, until=max)
 
 
 def _axis(tables: Sequence[RunTables], resource: str, count: int) -> Floats:
@@ -185,13 +186,14 @@ def over_time(
     comparison: Comparison,
     workload: str,
     table: str,
-    panels: Sequence[str],
+    panels: Mapping[str, str],
     curves: Callable[[pd.DataFrame, Floats], tuple[Floats, ...]],
 ) -> pd.DataFrame:
     """Return columns policy, panel, x (seconds), value, lo, hi: mean, lowest and highest over seeds; empty without the
     table.
 
-    ``curves`` takes a run's table and the bin edges and returns each panel's values, NaN where undefined.
+    ``panels`` maps each quantity to its unit, which are columns too. ``curves`` takes a run's table and the bin edges
+    and returns each panel's values, NaN where undefined.
     """
     return binned(comparison, workload, table, panels, lambda run, edges: curves(run.run.table(table), edges), min)
 
@@ -200,7 +202,7 @@ def binned(
     comparison: Comparison,
     workload: str,
     table: str,
-    panels: Sequence[str],
+    panels: Mapping[str, str],
     curves: Callable[[RunTables, Floats], tuple[Floats, ...]],
     until: Callable[[list[int]], int],
     seed: int | None = None,
@@ -223,10 +225,11 @@ def binned(
     rows = []
     for policy, group in runs.items():
         found = [kept(run, key, partial(curves, comparison.tables(run), edges)) for run in group]
-        for number, panel in enumerate(panels if found else ()):
+        for number, (quantity, unit) in enumerate(panels.items() if found else ()):
             seeds = pd.DataFrame(np.stack([values[number] for values in found]))
             summary = {"value": seeds.mean(), "lo": seeds.min(), "hi": seeds.max()}
-            rows.append(pd.DataFrame({"policy": policy, "panel": panel, "x": (edges[1:] + edges[:-1]) / 2, **summary}))
+            names = {"policy": policy, "panel": with_unit(quantity, unit), "quantity": quantity, "unit": unit}
+            rows.append(pd.DataFrame({**names, "x": (edges[1:] + edges[:-1]) / 2, **summary}))
     return pd.concat(rows, ignore_index=True)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
+from functools import cache
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -11,12 +12,13 @@ import pandas as pd
 
 from ksched.report.analysis.axes import axis_scales, varied_axes
 from ksched.report.analysis.comparison import KEYS, Comparison
-from ksched.report.analysis.grid import joined
+from ksched.report.analysis.grid import joined, labelled
 from ksched.report.analysis.own_intervals import own_interval
 from ksched.report.answer.differences import is_resampled
 from ksched.report.answer.record import MetricColumn
 from ksched.report.data.results import POLICY_AXIS
 from ksched.report.page.numbers import has_typical
+from ksched.report.page.tables import column_scale
 from ksched.report.statistics.samples import Floats
 
 
@@ -24,13 +26,13 @@ class _Point(NamedTuple):
     y: float
     lo: float
     hi: float
-    own: float
     baseline: int = 0
     objection: int = 0
     has_interval: int = 1
+    diff: float = 0.0
 
 
-_COLUMNS = ["line", "setting", "x", "metric", "part", *_Point._fields, "less_work", "swept"]
+_COLUMNS = ["line", "setting", "x", "metric", "part", *_Point._fields, "less_work", "swept", "text", "interval"]
 
 
 def changes_workload(comparison: Comparison, axis: str) -> bool:
@@ -47,9 +49,10 @@ def sweep(comparison: Comparison, axis: str, columns: Sequence[MetricColumn]) ->
     """Return one row for each cell of the grid and metric, with these columns:
 
     - ``line`` names the policy, ``setting`` the values of the workload's other axes, and ``x`` is that of ``axis``.
-    - ``own`` is the cell's value in the tables.
-    - ``y`` is the point to draw, and ``lo`` and ``hi`` are its 95% CI, or equal to it without ``has_interval``.
-      Along workloads, the point is ``own``. Along variants, it is the baseline's value plus the typical change.
+    - ``y`` is the cell's value in the tables, and ``lo`` and ``hi`` its band, or equal to it without ``has_interval``.
+      Along workloads, the band is the value's 95% CI. Along variants, it is that of the test, added to the baseline.
+    - ``diff`` is a variant's difference from the baseline, over the jobs that both have.
+    - ``text`` and ``interval`` are the value and the band in the format of the tables.
     - ``baseline`` is 1 for the baseline itself, ``objection`` where one withholds the verdict on a change,
       ``less_work`` where the cell did less work than another, and ``swept`` where its policy uses the axis.
     """
@@ -59,6 +62,7 @@ def sweep(comparison: Comparison, axis: str, columns: Sequence[MetricColumn]) ->
     setting_axes = [name for name in varied if name not in policy_axes]
     positions = axis_scales(comparison.results)[axis].positions
     replicates = _replicates(comparison, columns)
+    scale_of = cache(lambda column, workload: column_scale(comparison, [column], [workload]))
 
     rows = []
     for (policy, workload), cell in comparison.cells.items():
@@ -67,7 +71,7 @@ def sweep(comparison: Comparison, axis: str, columns: Sequence[MetricColumn]) ->
         # A policy that does not use the axis has the same result at all its values.
         values = [cell[axis]] if axis in cell else comparison.results.axes[axis]
         line = joined(cell, [name for name in line_axes if name in cell]) or comparison.baseline
-        setting = ", ".join(_labelled(name, cell[name]) for name in setting_axes)
+        setting = ", ".join(labelled(name, cell[name]) for name in setting_axes)
         less_work = int(bool(comparison.shortfalls(policy, workload)))
         for column in columns:
             if changes_workload(comparison, axis):
@@ -76,16 +80,14 @@ def sweep(comparison: Comparison, axis: str, columns: Sequence[MetricColumn]) ->
             else:
                 point = _paired_point(comparison, policy, workload, column)
             if point is not None:
-                rest = (column.metric, column.part, *point, less_work, int(axis in cell))
+                shown = scale_of(column, workload)
+                band = f"{shown.plain(point.lo)} to {shown.value(point.hi)}" if point.has_interval else "none"
+                rest = (column.metric, column.part, *point, less_work, int(axis in cell), shown.value(point.y), band)
                 rows += [(line, setting, positions[value], *rest) for value in values]
 
     frame = pd.DataFrame(rows, columns=_COLUMNS)
     order = frame.groupby("line", sort=False).ngroup()
     return frame.assign(order=order).sort_values(["order", "metric", "part", "x"], kind="stable").drop(columns="order")
-
-
-def _labelled(axis: str, value: str) -> str:
-    return value if axis in ("trace", "cluster") else f"{axis} {value}"
 
 
 def _replicates(comparison: Comparison, columns: Sequence[MetricColumn]) -> dict[Any, Floats]:
@@ -103,7 +105,7 @@ def _own_point(
     if math.isnan(own):
         return None
     low, high = own_interval(comparison, policy, workload, (column.metric, column.part), replicates)
-    point = _Point(own, low, high, own, baseline=int(policy == comparison.baseline))
+    point = _Point(own, low, high, baseline=int(policy == comparison.baseline))
     if math.isnan(low):
         return point._replace(lo=own, hi=own, has_interval=0)
     unit = comparison.metrics[column.metric].unit_of(column.part)
@@ -114,22 +116,22 @@ def _paired_point(comparison: Comparison, policy: str, workload: str, column: Me
     key = (workload, column.metric, column.part)
     base = comparison.mean(comparison.baseline, *key)
     own = comparison.mean(policy, *key)
-    if math.isnan(base):
+    if math.isnan(own):
         return None
-    if policy == comparison.baseline:
-        return _Point(base, base, base, own, baseline=1)
+    point = _Point(own, own, own, baseline=int(policy == comparison.baseline))
+    if point.baseline:
+        return point
     row = comparison.row(policy, *key)
     estimate = comparison.estimate(policy, *key)
     if row is None or estimate is None:
         return None
     has_objection = estimate.objection is not None
-    y = low = high = base + row["diff"]
-    has_interval = has_typical(row) and not has_objection and not _mostly_ties(row)
-    if has_interval:
-        unit = row["baseline"] / 100 if row["typical_is_relative"] else 1
-        y, low, high = (base + row[name] * unit for name in ("typical", "typical_lo", "typical_hi"))
-    point = _Point(y, low, high, own, objection=int(has_objection), has_interval=int(has_interval))
-    return _within_range(point, row["unit"], [row["value"], row["baseline"]])
+    point = point._replace(diff=row["diff"])
+    if has_objection or not has_typical(row) or _mostly_ties(row):
+        return point._replace(objection=int(has_objection), has_interval=0)
+    unit = row["baseline"] / 100 if row["typical_is_relative"] else 1
+    low, high = (base + row[name] * unit for name in ("typical_lo", "typical_hi"))
+    return _within_range(point._replace(lo=low, hi=high), row["unit"], [row["value"], row["baseline"]])
 
 
 def _mostly_ties(row: Mapping[str, Any]) -> bool:
@@ -142,5 +144,5 @@ def _within_range(point: _Point, unit: str, measured: Sequence[float]) -> _Point
     if min(*measured, point.y) >= 0:
         point = point._replace(lo=max(point.lo, 0.0))
     if unit == "%" and max(measured) <= 100:
-        point = point._replace(y=min(point.y, 100.0), lo=min(point.lo, 100.0), hi=min(point.hi, 100.0))
+        point = point._replace(lo=min(point.lo, 100.0), hi=min(point.hi, 100.0))
     return point

@@ -148,13 +148,13 @@ def test_faults_of_some_seeds_say_so(found: Comparison) -> None:
 
 @pytest.mark.slow
 def test_every_chart_over_time_marks_the_faults(found: Comparison) -> None:
-    over_time = {"queue_length", "allocated", "imbalance", "stranded", "nodes", "control-plane", "traffic"}
+    over_time = {"queue_length", "utilisation", "imbalance", "fragmentation", "nodes", "control-plane", "traffic"}
     figures = [
         *charts.workload_figures(found, "demo"),
         *(f for part in all_sections(found)["demo"] for f in part.figures),
     ]
     assert {figure.name for figure in figures if "zone_outage zone-b" in json.dumps(figure.spec)} == over_time
-    printed = next(figure for figure in figures if figure.name == "allocated").svg()
+    printed = next(figure for figure in figures if figure.name == "utilisation").svg()
     assert "zone_outage zone-b" in printed
 
 
@@ -163,7 +163,7 @@ def test_the_page_has_a_section_only_where_there_is_something_to_tell(
     found: Comparison, found_small: Comparison
 ) -> None:
     page = html.render(found, charts.all_figures(found), sections=all_sections(found))
-    assert "Start-up" in page and '"figure-1-startup"' in page
+    assert "Start-up" in page and 'id="startup"' in page
     ordinary = found_small
     page = html.render(ordinary, {}, sections=all_sections(ordinary))
     assert "Start-up" not in page

@@ -1,6 +1,5 @@
 """Any text can be put into a LaTeX table."""
 
-import shutil
 import subprocess
 
 import pytest
@@ -26,7 +25,8 @@ def test_text_is_escaped(text, expected):
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(not shutil.which("pdflatex"), reason="pdflatex is not on PATH")
+@pytest.mark.needs("pdflatex")
+@pytest.mark.release(sampled_by="test_the_paper_gets_one_table_with_a_neutral_caption_and_intervals")
 def test_every_character_compiles_without_packages(tmp_path):
     characters = map(chr, [*range(0x530), *range(0x1E00, 0x2300), 0x6700, 0x1F680])
     body = "\n\n".join(f"x{escape(character)}" for character in characters)

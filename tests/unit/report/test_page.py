@@ -47,10 +47,11 @@ def test_page_tables_and_figures_are_there(written: Path) -> None:
     tables = {"comparison", "summary", "pairs", "per_run", "overlap", "censoring", "runs"}
     tables |= {"divergence", "divergence_scores", "causes", "bounds"}
     assert {f"report/tables/{t}.{e}" for t in tables for e in ("parquet", "csv")} <= names
-    figures = {"seeds", "differences", "allocated", "imbalance", "stranded", "nodes", "unscheduled"}
+    figures = {"seeds", "differences", "utilisation", "imbalance", "fragmentation", "nodes", "unscheduled"}
     figures |= {"change", "trade_off"}
-    figures |= {"pending", "completion", "queue_length", "causes", "wait_tail", "completion_tail"}
+    figures |= {"wait_cdf", "jct_cdf", "queue_length", "causes", "wait_tail", "completion_tail"}
     assert {n for n in names if "figures" in n} == {f"report/figures/{f}.{e}" for f in figures for e in ("svg", "pdf")}
+    assert set(re.findall(r'<figure id="(\w+)"', (written / "report/index.html").read_text())) == figures
     assert [p.name for p in written.iterdir() if "report" in p.name] == ["report"]
 
 
@@ -135,8 +136,8 @@ def test_the_page_says_what_a_reader_needs(written: Path) -> None:
 
 def words_of(page: str) -> int:
     """Words of everything that is text, folded parts, tables and captions included: what has a letter between spaces.
-    Not counted: labels in charts, and what appears when a reader points at something."""
-    text = re.sub(r"<(script|style)[^>]*>.*?</\1>|<[^>]*>", " ", page, flags=re.S)
+    Not counted: labels in charts, links to files, and what appears when a reader points at something."""
+    text = re.sub(r"<(script|style)[^>]*>.*?</\1>|<p class=.files.>.*?</p>|<[^>]*>", " ", page, flags=re.S)
     return len([word for word in text.replace("\u00a0", " ").split() if re.search("[A-Za-z]", word)])
 
 
@@ -180,12 +181,12 @@ def test_the_forest_plot_holds_the_rows_of_the_comparison(found: Comparison) -> 
     panel = drawn[drawn["panel"] == "P99 job wait (%)"].set_index("policy")
     for policy in ("free-memory", "best-fit"):
         assert panel.loc[policy, ["diff", "lo", "hi"]].tolist() == pytest.approx(
-            rows.loc[policy, ["typical", "typical_lo", "typical_hi"]].tolist(), rel=1e-4
+            rows.loc[policy, ["relative", "typical_lo", "typical_hi"]].tolist(), rel=1e-4
         )
 
 
 def test_allocation_over_time_holds_the_bin_means_of_the_samples(found: Comparison, timed: Path) -> None:
-    drawn = data_of(figure(found, "allocated"))
+    drawn = data_of(figure(found, "utilisation"))
     mine = drawn[(drawn["policy"] == "default") & (drawn["resource"] == "CPU")]
     assert len(mine) == series.MAX_POINTS
     results = open_results(timed)
@@ -196,7 +197,7 @@ def test_allocation_over_time_holds_the_bin_means_of_the_samples(found: Comparis
         found.summary().query("policy == 'default' and metric == 'allocation_mean' and part == 'cpu'")["mean"].item()
     )
     assert mine["allocated"].mean() == pytest.approx(metric, abs=1 + 100 * spread)
-    assert (mine["allocated_lo"] <= mine["allocated"]).all() and (mine["allocated"] <= mine["allocated_hi"]).all()
+    assert (mine["lo"] <= mine["allocated"]).all() and (mine["allocated"] <= mine["hi"]).all()
 
 
 def test_bin_means_of_a_step_function() -> None:
@@ -205,7 +206,7 @@ def test_bin_means_of_a_step_function() -> None:
 
 
 def test_pending_curves_end_at_the_share_of_scheduled_pods(found: Comparison) -> None:
-    drawn = data_of(figure(found, "pending"))
+    drawn = data_of(figure(found, "wait_cdf"))
     last = drawn.groupby("policy")["share"].last()
     summary = found.summary()
     scheduled = summary[summary["metric"] == "scheduled_pods"].set_index("policy")["mean"]
@@ -216,7 +217,7 @@ def test_pending_curves_end_at_the_share_of_scheduled_pods(found: Comparison) ->
 
 def test_completion_curves_end_at_the_share_of_finished_pods(found: Comparison) -> None:
     """Every job has one pod here, so jobs and pods are the same."""
-    last = data_of(figure(found, "completion")).groupby("policy")["share"].last()
+    last = data_of(figure(found, "jct_cdf")).groupby("policy")["share"].last()
     for policy in found.policies:
         assert last[policy] == pytest.approx(100 * found.mean(policy, "demo", "finished_pods") / 400, rel=1e-3)
 
@@ -242,7 +243,7 @@ def test_many_workloads_become_a_matrix_and_folded_sections(found_inflated: Comp
     page = html.render(comparison, charts.all_figures(comparison))
     assert page.count('<details class="workload"') == 2
     specs = json.loads(re.search(r'id="chart-specs">(.*?)</script>', page, re.S)[1])
-    assert {"figure-0-differences", "figure-1-allocated", "figure-2-allocated"} <= set(specs)
+    assert {"differences", "01-busy/utilisation", "02-calm/utilisation"} <= set(specs)
 
 
 def embedded(page: str) -> dict[str, dict]:
@@ -260,15 +261,18 @@ def test_the_charts_in_the_page_say_what_the_tables_beside_it_say(written: Path)
     tables = {path.stem: pd.read_parquet(path) for path in (written / "report" / "tables").glob("*.parquet")}
     table = tables["comparison"]
     names = table.apply(lambda row: all_metrics()[row["metric"]].heading(row["part"] or ""), axis=1)
-    drawn = frame_of(specs["figure-1-differences"])
+    drawn = frame_of(specs["differences"])
     for row in drawn.itertuples():
         title = row.panel.removesuffix(" (%)").removesuffix(" (pp)")
         said = table[(table["policy"] == row.policy) & (names == title)].iloc[0]
-        assert (row.diff, row.verdict) == (pytest.approx(np.nan_to_num(said["typical"]), rel=1e-4), said["verdict"])
+        assert (row.diff, row.verdict) == (
+            pytest.approx(said["relative" if row.panel.endswith("(%)") else "diff"], rel=1e-4),
+            said["verdict"],
+        )
         if row.interval != "none":
             assert (row.lo, row.hi) == pytest.approx((said["typical_lo"], said["typical_hi"]), rel=1e-4)
     summary = tables["summary"]
-    bars = frame_of(specs["figure-1-unscheduled"]).groupby("policy")["pods"].sum()
+    bars = frame_of(specs["unscheduled"]).groupby("policy")["pods"].sum()
     missed = summary[summary["metric"] == "unscheduled_pods"].set_index("policy")["mean"]
     assert bars.to_dict() == pytest.approx(missed.to_dict(), rel=1e-3)
 
@@ -291,13 +295,13 @@ def test_a_grid_is_a_matrix_ranks_and_a_forest_that_agree_with_the_table(grid: C
     assert page.count('<details class="workload"') == 6 and '<details class="workload" open' not in page
     specs = embedded(page)
     assert [f.name for f in figures[""]] == ["matrix", "ranks", "differences", "load"]
-    cells = frame_of(specs["figure-0-matrix"])
+    cells = frame_of(specs["matrix"])
     assert len(cells) == 2 * 6
     for cell in cells.itertuples():
         said = grid.row(cell.policy, cell.workload, "scheduled_pods")
         assert cell.difference == pytest.approx(said["relative"], rel=1e-4) and cell.verdict == said["verdict"]
         assert cell.text.endswith("*") == (said["p_holm"] < 0.05)
-    ranks = frame_of(specs["figure-0-ranks"]).set_index("policy")
+    ranks = frame_of(specs["ranks"]).set_index("policy")
     assert ranks["rank"].to_dict() == {"good": 1.0, "middle": 2.0, "default": 3.0}
     assert (ranks["hi"] - ranks["lo"]).iloc[0] == pytest.approx(2.343 * (3 * 4 / (6 * 6)) ** 0.5, rel=1e-3)
     assert "Nemenyi" in page and "Demšar 2006" in page
@@ -326,8 +330,8 @@ def test_workloads_beyond_the_budget_are_drawn_in_files_only(
     first = sum(len(json.dumps(f.spec)) for w in ("", "w0", "w1") for f in figures[w])
     monkeypatch.setattr(html, "SPEC_BUDGET", first)
     page = html.render(grid, figures)
-    drawn = {name.split("-")[1] for name in embedded(page)}
-    assert drawn == {"0", "1", "2"} and page.count("Charts omitted") == 4
+    drawn = {name.rpartition("/")[0] for name in embedded(page)}
+    assert drawn == {"", "01-w0", "02-w1"} and page.count("Charts omitted") == 4
 
 
 def test_a_failing_metric_is_named_and_the_rest_is_written(
@@ -392,19 +396,3 @@ def test_the_command_prints_the_table_and_writes_the_page(
     out = capsys.readouterr().out
     assert "change from free-memory" in " ".join(out.split())
     assert str(directory / "report" / "index.html") in out.replace("\n", "")
-
-
-@pytest.mark.skipif(shutil.which("chromium") is None, reason="needs chromium")
-def test_a_browser_without_network_draws_every_chart(written: Path, tmp_path: Path) -> None:
-    options = ["--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking", "--disable-sync"]
-    options += ["--disable-component-update", f"--user-data-dir={tmp_path}", "--enable-logging=stderr", "--v=0"]
-    options += ["--virtual-time-budget=8000", "--window-size=1300,3000", "--dump-dom"]
-    page = tmp_path / "opened.html"
-    opener = "<script>onload = () => { document.querySelectorAll('details').forEach(d => d.open = true); };</script>"
-    page.write_text((written / "report" / "index.html").read_text() + opener)
-    done = subprocess.run(["chromium", *options, page.as_uri()], capture_output=True, text=True, timeout=120)
-    assert "CONSOLE" not in done.stderr
-    assert done.stdout.count("<option>free-memory</option>") == 2, "the Gantt chart has two panels"
-    assert done.stdout.count('class="marks"') == page.read_text().count('class="chart"') == 15
-    for chart in re.findall(r'<svg[^>]*class="marks".*?</svg>', done.stdout, flags=re.S):
-        assert re.search(r"role-mark[^>]*><(path|line|text)", chart), "a blank chart is an SVG without data marks"

@@ -150,10 +150,10 @@ def test_the_report_has_the_curves_and_a_table_and_without_the_files_is_what_it_
     comparison = compare(open_results(load_curves.directory))
     page = write_report(load_curves.directory, comparison=comparison, figures=False)
     plain = page.read_text()
-    assert "figure-1-published" not in plain and not (page.parent / "tables/published.csv").exists()
+    assert 'id="published"' not in plain and not (page.parent / "tables/published.csv").exists()
     published = compare_with(comparison, folder)
     write_report(load_curves.directory, comparison=comparison, published=published, figures=False)
-    assert "figure-1-published" in page.read_text()
+    assert 'id="published"' in page.read_text()
     assert "all of 01-A, 02-B" in page.read_text()
     assert len(pd.read_csv(page.parent / "tables/published.csv")) == 6
     write_report(load_curves.directory, comparison=comparison, figures=False)

@@ -16,7 +16,7 @@ from ksched.report.page.tables import Cell, Matrix, Section, metric_table
 def users(comparison: Comparison, workload: str) -> Section:
     waits = pd.DataFrame({"user": ["ann", "ben"], "wait": [90, 30], "pods": [3, 4]})
     shown = Matrix("", ["wait", "pods"], [("ann", [Cell("90.0 s"), Cell("3")]), ("ben", [Cell("30.0 s"), Cell("4")])])
-    figure = next(f for f in charts.workload_figures(comparison, workload) if f.name == "allocated")
+    figure = next(f for f in charts.workload_figures(comparison, workload) if f.name == "utilisation")
     return Section(
         "Users and queues",
         sentences=[f"Ann waits longest on {workload}."],
@@ -36,7 +36,7 @@ def test_a_function_in_the_list_is_a_section_of_the_page(
     page = write_report(results, figures=False).read_text()
     assert "<summary>Users and queues</summary>" in page and "Silence" not in page
     assert "Ann waits longest on demo." in page and "<td>90.0 s</td><td>3</td>" in page
-    assert 'id="figure-1-users"' in page and "CPU load imbalance</th>" in page
+    assert 'id="users"' in page and "CPU load imbalance</th>" in page
     written = pd.read_parquet(results / "report" / "tables" / "users.parquet")
     assert written.to_dict("list") == {
         "workload": ["demo"] * 2,

@@ -63,10 +63,10 @@ def test_with_few_seeds_a_point_is_the_mean_without_an_interval(swept: Compariso
         row = swept.row(f"{point.x:g}", "demo", "scheduled_pods") or {"diff": 0.0}
         expected = (base + row["diff"],) * 3
         assert (point.y, point.lo, point.hi) == pytest.approx(expected)
-        assert point.own == pytest.approx(swept.mean(f"{point.x:g}", "demo", "scheduled_pods"))
+        assert point.y == pytest.approx(swept.mean(f"{point.x:g}", "demo", "scheduled_pods"))
 
 
-def test_a_point_shows_the_typical_change_unless_that_misleads() -> None:
+def test_a_point_is_the_mean_and_its_band_that_of_the_test_unless_that_misleads() -> None:
     base = 100.0 + np.arange(20)
     waits = {
         "0": base,
@@ -79,10 +79,13 @@ def test_a_point_shows_the_typical_change_unless_that_misleads() -> None:
     comparison = replace(comparison, compared=("weight",), cells={(w, "demo"): {"weight": w} for w in waits})
     frame = sweep(comparison, "weight", [MetricColumn("job_wait_mean", "", "")])
     # Of the 210 Walsh averages, 55 are 0.4, 100 are 0.6 and 55 are 0.9. The interval leaves out 52 at each end.
-    assert frame[["lo", "y", "hi"]].iloc[1].tolist() == pytest.approx(base.mean() * np.array([0.4, 0.6, 0.9]))
-    assert frame["y"].tolist()[2:] == pytest.approx([waits["2"].mean(), waits["3"].mean()])
+    assert frame[["lo", "hi"]].iloc[1].tolist() == pytest.approx(base.mean() * np.array([0.4, 0.9]))
+    assert frame["y"].tolist() == pytest.approx([values.mean() for values in waits.values()])
+    assert frame["has_interval"].tolist()[1:] == [1, 0, 0]
     assert frame["objection"].tolist() == [0, 0, 1, 0]
-    assert "boxed" in sweeps(comparison)[0].caption
+    (figure,) = sweeps(comparison)
+    assert "boxed" in figure.caption
+    assert "95% CI of the typical change" in " ".join(re.findall(r">([^<]+)<", figure.svg(3.33)))
 
 
 def test_the_figure_holds_the_numbers_and_marks_the_baseline(swept: Comparison) -> None:
@@ -98,7 +101,7 @@ def test_the_figure_holds_the_numbers_and_marks_the_baseline(swept: Comparison) 
 def test_the_figure_is_on_the_first_screen_and_in_files(weights: Path, swept: Comparison) -> None:
     page = write_report(weights, comparison=swept)
     text = page.read_text()
-    assert text.index('id="figure-0-sweep-weight"') < text.index("<details")
+    assert text.index('id="sweep-weight"') < text.index("<details")
     files = {path.name for path in (page.parent / "figures").iterdir()}
     assert {"sweep-weight.svg", "sweep-weight.pdf"} <= files
 
@@ -145,6 +148,15 @@ def test_no_number_of_policies_drops_a_curve() -> None:
     # The baseline has a band too: t(2) = 4.303 standard errors of 1 / sqrt(3).
     first = drawn.iloc[0]
     assert [first["lo"], first["y"], first["hi"]] == pytest.approx([10 - 2.484, 10, 10 + 2.484], abs=1e-3)
+
+
+@pytest.mark.parametrize(("panels", "inches"), [(4, 3.33), (8, 3.33), (20, 7)])
+def test_a_figure_of_many_panels_fits_a_page_with_text_of_at_least_7_pt(panels: int, inches: float) -> None:
+    figure = sweeps(grid_of(3, {"1": 1, "2": 2}, [f"size {number}" for number in range(panels)]))[0]
+    sizes = re.search(r'width="([\d.]+)pt" height="([\d.]+)pt" viewBox="0 0 ([\d.]+)', figure.svg(3.33))
+    width, height, units = map(float, sizes.groups())
+    assert width == pytest.approx(72 * inches, abs=0.5) and height <= 72 * 7.5
+    assert 8 * width / units >= 7
 
 
 def test_each_line_has_its_own_marker_in_a_printed_figure() -> None:

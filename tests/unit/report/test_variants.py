@@ -16,7 +16,7 @@ from ksched.report.analysis.preferences import preference_warnings
 from ksched.report.analysis.variants import PairedTest, corrected_p, variant_sets
 from ksched.report.analysis.work import Work
 from ksched.report.answer.differences import from_baseline
-from ksched.report.answer.record import Assumptions
+from ksched.report.answer.record import Assumptions, MetricColumn
 from ksched.report.answer.sentences import headline
 from ksched.report.charts.by_policy import change
 from ksched.report.charts.trade_off import main_cost, trade_off
@@ -178,9 +178,10 @@ def test_a_negligible_share_is_no_named_cost():
 def test_the_trade_off_is_with_the_cost_that_differs_most():
     nodes = {"base": BASE, "mine": BASE / 2}
     costs = {"job_wait_mean": [0, 0.1], "job_completion_mean": [900, 900.1], "preferences_met": [90, 70]}
-    assert main_cost(compared(nodes, costs), "demo").metric == "preferences_met"
+    column = MetricColumn(NODES, "", "")
+    assert main_cost(compared(nodes, costs), "demo", column).metric == "preferences_met"
     costs = {"deadline_misses": [60, 10, 61], "preferences_met": [90, 70, 90]}
-    assert main_cost(compared(nodes | {"near": 0.9 * BASE}, costs), "demo").metric == "preferences_met"
+    assert main_cost(compared(nodes | {"near": 0.9 * BASE}, costs), "demo", column).metric == "preferences_met"
     assert trade_off(compared(nodes, {"preferences_met": [90, 90]}), "demo") == []
 
 

@@ -25,7 +25,7 @@ result appears on the page, or in that workload's part of it where there are sev
 ``metric_table`` has the policies' means and their differences to the baseline, and is empty where no run has the
 metrics; empty sections are omitted.
 ``comparison.runs[workload]`` gives policy -> its runs, ``comparison.tables(run).optional("groups")`` one of their
-tables, or None. The name of a figure is unique in the page and names its files.
+tables, or None. The name of a figure is unique in the page and names its anchor and files.
 
 Sections start collapsed, unless they set ``is_open``.
 The whole page is limited to 1,500 words: state the result in a sentence or two, and leave

@@ -19,7 +19,7 @@ from ksched.report.answer.record import MAX_NAMED_REGRESSIONS
 from ksched.report.answer.selection import costs_against
 from ksched.report.answer.sentences import costs_text
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure, Spec
-from ksched.report.charts.spec import category, chart, mark, number, tooltip
+from ksched.report.charts.spec import Quantity, category, chart, mark, tooltip, with_note
 from ksched.report.page.numbers import NOTHING, capitalised, scale
 from ksched.report.page.overview import MAX_NAMED
 from ksched.report.page.record_check import record_sentences
@@ -28,7 +28,7 @@ from ksched.report.page.tables import Cell, Matrix, Section, column_scale
 
 MAX_SPLIT = 12
 """With more policies, only the difference of the one in the finding is split."""
-_CAUSE_CAPTION = "Each panel sums to the difference of means. Gains are blue."
+_CAUSE_NOTE = "Bar: a group's share of the jobs times its change, over all their runs. Gains are blue."
 _MIN_LOSS = 0.005
 """The share of a difference from which a group that goes the other way is named."""
 _MAX_OFFSET = 0.1
@@ -152,7 +152,8 @@ def cause_section(comparison: Comparison, workload: str) -> Section | None:
     # A single group would only repeat the whole difference.
     parts = parts[parts.duplicated("by", keep=False)]
     title = f"Parts of the difference in {comparison.metrics[metric].noun()}: {policy} against {comparison.baseline}"
-    figures = [Figure("causes", title, _CAUSE_CAPTION, _parts_chart(parts))] if len(parts) else []
+    caption = "Each panel sums to the difference of means."
+    figures = [Figure("causes", title, caption, _parts_chart(parts))] if len(parts) else []
     if not _explains_answer(comparison, workload, policy, metric):
         return Section("Which jobs wait more or less", [], (), figures, tables)
     sentences = [cause(comparison, workload)] if len(comparison.workloads) > 1 else []
@@ -169,16 +170,16 @@ def _parts_chart(parts: pd.DataFrame) -> Spec:
             "jobs": 100 * parts["job_share"],
         }
     )
-    unit = shown.suffix.strip()
+    part = Quantity("part", "Part of the difference", "s", shown.factor, shown.suffix.strip())
     # Row labels shift the panels against each other, so each needs an axis of its own, with the same range.
     domain = [min(0.0, float(frame["part"].min())), max(0.0, float(frame["part"].max()))]
-    x = number("part", f"Part of the difference ({unit})", axis={"tickCount": 4}, scale={"domain": domain})
-    details = tooltip("group", part=unit, jobs="% of the jobs")
+    x = part.channel(axis={"tickCount": 4}, scale={"domain": domain})
+    details = tooltip("group", part, Quantity("jobs", "Share of the jobs", "%"))
     colour = {"condition": {"test": "datum.part < 0", "value": PALETTE[0]}, "value": NEUTRAL}
     bars = mark("bar", x=x, y=category("group", frame["group"]), color=colour, tooltip=details)
     height = max(110, 15 * int(frame["panel"].value_counts().max()))
     spec = chart(frame, [bars], height, panels="panel", independent="xy")
-    return spec | {"columns": 2, "spec": spec["spec"] | {"width": 380}}
+    return with_note(spec | {"columns": 2, "spec": spec["spec"] | {"width": 380}}, _CAUSE_NOTE)
 
 
 def _short(group: str) -> str:

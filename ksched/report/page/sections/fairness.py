@@ -7,14 +7,14 @@ import pandas as pd
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.differences import significance
 from ksched.report.answer.record import Significance
-from ksched.report.charts.curves import time_unit
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure
-from ksched.report.charts.spec import chart, mapped, mark, number, tooltip
+from ksched.report.charts.spec import Quantity, chart, mapped, mark, number, time_axis, tooltip
 from ksched.report.data.job_classes import CLASSES
 from ksched.report.data.owners import OTHERS, listed_owners
 from ksched.report.metrics.fairness import shares_over_time
 from ksched.report.page.numbers import listed, scale, shared_scale
 from ksched.report.page.tables import Cell, Matrix, Section, metric_table, part_table
+from ksched.report.views.node_use import first_replicate
 
 WAITING, SLOWDOWN = "waiting_by_class_mean", "slowdown_by_class_mean"
 
@@ -97,7 +97,7 @@ def _waits(comparison: Comparison, workload: str, by: str, names: list[str]) -> 
     note = "Mean over jobs; one that never started counts until the end of the run."
     if len(comparison.seeds) > 1 and workload not in comparison.of_whole_replays:
         note += f" Each {comparison.replicate_name} with jobs of the {by} counts equally."
-    return Matrix("Mean wait", comparison.policies, rows, corner=by, note=note)
+    return Matrix("Mean wait", comparison.policies, rows, corner=by, note=note, files=["summary.csv", "per_run.csv"])
 
 
 def _longest(comparison: Comparison, workload: str, by: str, names: list[str]) -> list[str]:
@@ -123,7 +123,7 @@ def _longest(comparison: Comparison, workload: str, by: str, names: list[str]) -
 def _shares(comparison: Comparison, workload: str, by: str, names: list[str]) -> pd.DataFrame:
     """Return columns policy, seed, time_s, owner and share (%) of the first run of each policy."""
     frames = []
-    first = {policy: runs[0] for policy, runs in comparison.runs[workload].items()}
+    first = first_replicate(comparison.runs[workload])
     last = max((run.t_end_us for run in first.values()), default=0) / 1e6
     for policy, run in first.items():
         over_time = shares_over_time(comparison.tables(run), by, points=_POINTS, until_s=last)
@@ -137,18 +137,19 @@ def _shares(comparison: Comparison, workload: str, by: str, names: list[str]) ->
 
 def shares_figure(shares: pd.DataFrame, by: str) -> Figure:
     """Draw stacked areas by owner, a panel per policy, from columns policy, time_s, owner and share (%)."""
-    factor, unit = time_unit(float(shares["time_s"].max()))
+    time = time_axis(float(shares["time_s"].max()), "time")
+    share = Quantity("share", "Dominant share", "%")
     owners = list(shares["owner"].unique())
-    frame = shares.assign(time=shares["time_s"] / factor, order=[owners.index(owner) for owner in shares["owner"]])
+    frame = shares.assign(time=shares["time_s"] / time.factor, order=[owners.index(owner) for owner in shares["owner"]])
     shades = [NEUTRAL if owner == OTHERS else PALETTE[i % len(PALETTE)] for i, owner in enumerate(owners)]
     areas = mark(
         "area",
         {"stroke": "white", "strokeWidth": 0.4},
-        x=number("time", f"Time ({unit})"),
-        y=number("share", "Dominant share (%)", stack="zero"),
+        x=time.channel(),
+        y=share.channel(stack="zero"),
         color=mapped("owner", dict(zip(owners, shades, strict=True)), "square"),
         order=number("order"),
-        tooltip=tooltip("owner", share="share (%)", time=unit),
+        tooltip=tooltip("owner", time, share),
     )
     spec = chart(frame[["policy", "time", "owner", "share", "order"]], [areas], 180, panels="policy")
     caption = f"Dominant resource share of each {by} in the first replicate. The sum can exceed 100%."

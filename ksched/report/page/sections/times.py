@@ -15,7 +15,7 @@ from ksched.report.answer.columns import columns_of
 from ksched.report.answer.differences import from_baseline
 from ksched.report.answer.record import Difference
 from ksched.report.charts.figure import Figure
-from ksched.report.charts.spec import chart, mark, number, policy_lines, policy_styles, tooltip
+from ksched.report.charts.spec import Quantity, chart, mark, policy_lines, policy_styles, tooltip
 from ksched.report.data import column_arrays
 from ksched.report.data.job_classes import Floats
 from ksched.report.data.measurements import kept
@@ -34,14 +34,12 @@ def times_section(comparison: Comparison, workload: str) -> Section:
     if len(waits := _distribution(comparison, workload, _waits)):
         lowest = math.floor(min(90.0, float(waits["lo"].min())) / 10) * 10
         caption = "Pods that never started keep it below 100%. Band: range over replicates."
-        spec = _curves(comparison, waits, "Wait (s)", "Pods (%)", lowest)
-        drawn.append(Figure("pending", "CDF of wait per pod", caption, spec))
+        spec = _curves(comparison, waits, "Wait", "Pods", lowest)
+        drawn.append(Figure("wait_cdf", "CDF of wait per pod", caption, spec))
     for name, title, times in (("wait_tail", "job wait", _job_waits), ("completion_tail", "JCT", _completed)):
         if len(tail := _distribution(comparison, workload, times)):
-            caption = "Logarithmic scales."
-            drawn.append(
-                Figure(name, f"Tail of {title}", caption, _tail(comparison, tail, f"{capitalised(title)} (s)"))
-            )
+            spec = _tail(comparison, tail, capitalised(title))
+            drawn.append(Figure(name, f"Tail of {title}", "Logarithmic scales.", spec))
     return Section("Distribution of waits, and tails", figures=drawn)
 
 
@@ -50,7 +48,7 @@ def jct_section(comparison: Comparison, workload: str) -> Section | None:
     if not len(done := _distribution(comparison, workload, _jcts)):
         return None
     caption = "Services and unfinished jobs keep it below 100%. Band: range over replicates."
-    figure = Figure("completion", "CDF of JCT", caption, _curves(comparison, done, "JCT (s)", "Jobs (%)", 0))
+    figure = Figure("jct_cdf", "CDF of JCT", caption, _curves(comparison, done, "JCT", "Jobs", 0))
     columns = columns_of(comparison, [(f"job_completion_{name}", "") for name in ("mean", "p50", "p99")])
     differences = [from_baseline(comparison, p, workload, c) for p in comparison.policies[1:] for c in columns]
     is_open = any(one and is_side_effect(one, one.other_value) for one in differences)
@@ -71,24 +69,29 @@ def _tail(comparison: Comparison, frame: pd.DataFrame, across: str) -> dict[str,
     if has_fallen.any():
         frame = frame[frame["seconds"] >= frame.loc[has_fallen, "seconds"].min() / 10]
     decades = [10.0**power for power in range(math.floor(math.log10(frame["share"].min())), 3)]
-    y = number("share", "Jobs that take longer (%)", scale={"type": "log"}, axis={"format": "~r", "values": decades})
-    styles, details = policy_styles(comparison, frame), tooltip("policy", seconds=across, share="%")
-    line = mark("line", {"strokeWidth": 1.6}, x=_time_axis(frame, across), y=y, tooltip=details, **styles)
+    time = Quantity("seconds", across, "s")
+    share = Quantity("share", "Jobs that take longer", "%")
+    x = time.channel(**_log_time(frame))
+    y = share.channel(scale={"type": "log"}, axis={"format": "~r", "values": decades})
+    details = tooltip("policy", time, share)
+    line = mark("line", {"strokeWidth": 1.6}, x=x, y=y, tooltip=details, **policy_styles(comparison, frame))
     return chart(frame, [line], 230)
 
 
-def _time_axis(frame: pd.DataFrame, title: str) -> dict[str, Any]:
+def _log_time(frame: pd.DataFrame) -> dict[str, Any]:
     first, last = (math.log10(frame["seconds"].agg(end)) for end in ("min", "max"))
     decades = [10.0**power for power in range(math.floor(first), math.ceil(last) + 1)]
     ticks = decades if last - first > 2.5 else [step * decade for decade in decades for step in (1, 2, 5)]
     axis = {"grid": False, "format": ",~r", "values": ticks, "labelFlush": False}
-    return number("seconds", title, scale={"type": "log", "nice": False}, axis=axis)
+    return {"scale": {"type": "log", "nice": False}, "axis": axis}
 
 
 def _curves(comparison: Comparison, frame: pd.DataFrame, across: str, up: str, lowest: int) -> dict[str, Any]:
     """Draw the mean over seeds as a line and their range as a band."""
-    x = _time_axis(frame, across)
-    return chart(frame, policy_lines(comparison, frame, x, number("share", up, scale={"domain": [lowest, 100]})), 230)
+    x = Quantity("seconds", across, "s")
+    y = Quantity("share", up, "%")
+    extent = {"scale": {"domain": [lowest, 100]}}
+    return chart(frame, policy_lines(comparison, frame, x, y, x_options=_log_time(frame), y_options=extent), 230)
 
 
 SHORTEST_S = 0.001

@@ -1,0 +1,252 @@
+"""Reports work as files in Chromium: links, downloads by keyboard, tooltips, the Gantt chart and narrow windows."""
+
+import re
+import shutil
+import struct
+import zlib
+from pathlib import Path
+from urllib.parse import urldefrag, urlparse
+from urllib.request import url2pathname
+
+import pytest
+from typer.testing import CliRunner
+
+from ksched.cli.app import app
+
+playwright = pytest.importorskip("playwright.sync_api", reason="needs Playwright from the extra dev, and Chromium")
+pytestmark = [pytest.mark.slow, pytest.mark.needs("chromium")]
+
+ROOT = Path(__file__).resolve().parents[2]
+OFFLINE = ["--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-quic"]
+REPORTS = ["quickstart", "plugin", "grid", "details"]
+GRID = """
+name: grid
+baseline: {policy: default}
+primary: [job_wait_mean]
+axes:
+  policy: {default: {}, most: MostAllocated, short-first: ShortestJobFirst}
+  load: [1.5, 2]
+  nodes: [6, 7]
+trace:
+  generate: {nodes: "${nodes}", pods: 40, load: {cpu: "${load}", memory: "${load}", gpu: "${load}"}}
+  replicates: {draws: 2}
+  replay: {estimates: run-time}
+"""
+ALL_DRAWN = """() => [...document.querySelectorAll(".chart")].every(
+    (chart) => chart.closest("details:not([open])") || chart.dataset.drawn?.endsWith(` ${chart.clientWidth}`))"""
+TOOLTIPS = """(figure) => {
+    const rows = [];
+    const visit = (item) => {
+        if (item.tooltip) rows.push(item.tooltip);
+        (item.items || []).forEach(visit);
+    };
+    visit(figure.querySelector(".chart").chart.view.scenegraph().root);
+    return rows;
+}"""
+UNITLESS = re.compile(r"Seed|.*(pods|[Nn]odes|[Ss]ervices|rank|load|Minimum|Maximum).*|In the tables|Value|.*CI.*")
+"""The rows of tooltips that may hold a count, whose title is its unit."""
+
+
+def ksched(*words):
+    done = CliRunner().invoke(app, list(map(str, words)), catch_exceptions=False)
+    assert done.exit_code == 0, done.output
+
+
+@pytest.fixture(scope="module")
+def reports(tmp_path_factory):
+    """A smaller quickstart, README's plugin and a grid. Only the plugin's has figure files, which are slow."""
+    folder = tmp_path_factory.mktemp("reports")
+    smaller = ["--set=trace.generate.nodes=10", "--set=trace.generate.pods=200", "--set=trace.replicates.draws=6"]
+    quickstart = ROOT / "experiments/quickstart/experiment.yaml"
+    ksched(
+        "compare", quickstart, *smaller, "--set=focus=[best-fit]", "-o", folder / "quickstart", "-j1", "--no-figures"
+    )
+
+    plugin = re.search(r"# file: ssd_first.py\n(.*?)```", (ROOT / "README.md").read_text("utf-8"), re.DOTALL)[1]
+    (folder / "ssd_first.py").write_text(plugin)
+    tables = ROOT / "experiments/first-plugin"
+    options = ["--nodes", tables / "nodes.csv", "--policy", folder / "ssd_first.py", "--metric", "preferences_met"]
+    ksched("compare", tables / "jobs.csv", *options, "-o", folder / "plugin", "-j1", "--figures")
+
+    (folder / "grid.yaml").write_text(GRID)
+    ksched("compare", folder / "grid.yaml", "-o", folder / "grid", "-j1", "--no-figures")
+    shutil.copytree(folder / "grid", folder / "details")
+    ksched("report", folder / "details", "--details", "load=2", "--details", "nodes=6", "--no-figures")
+    return {name: folder / name / "report" for name in REPORTS}
+
+
+@pytest.fixture(scope="module")
+def browser():
+    with playwright.sync_playwright() as driver:
+        chromium = driver.chromium.launch(executable_path=shutil.which("chromium"), args=[*OFFLINE, "--disable-gpu"])
+        yield chromium
+        chromium.close()
+
+
+@pytest.fixture
+def page(browser):
+    """A dark window of a laptop's width. No script may fail in it."""
+    context = browser.new_context(viewport={"width": 1280, "height": 800}, color_scheme="dark", offline=True)
+    context.set_default_timeout(60_000)
+    opened = context.new_page()
+    errors = []
+    opened.on("pageerror", errors.append)
+    opened.on("console", lambda message: message.type == "error" and errors.append(message.text))
+    yield opened
+    context.close()
+    assert errors == []
+
+
+def visit(page, report, anchor=""):
+    page.goto((report / "index.html").as_uri() + anchor)
+    page.wait_for_function(ALL_DRAWN)
+
+
+def overflowing(page):
+    """List what is cut off by the window or by its figure. A table scrolls instead."""
+    return page.evaluate("""() => [...document.querySelectorAll("main *:not(table, table *, pre *, svg *), text")]
+        .filter((part) => {
+            const box = part.getBoundingClientRect();
+            const limit = (part.ownerSVGElement || document.documentElement).getBoundingClientRect();
+            return box.width && (box.left < limit.left - 2 || box.right > limit.right + 2);
+        })
+        .map((part) => part.outerHTML.slice(0, 200))""")
+
+
+def check_links(page):
+    links = page.eval_on_selector_all("a", "(links) => links.map((link) => link.href)")
+    for url, anchor in {urldefrag(link) for link in links if link.startswith("file:")}:
+        target = Path(url2pathname(urlparse(url).path))
+        assert target.is_file()
+        assert not anchor or f'id="{anchor}"' in target.read_text("utf-8"), anchor
+    return links
+
+
+def check_tooltips(figure):
+    tooltips = figure.evaluate(TOOLTIPS)
+    assert tooltips, figure.get_attribute("id")
+    for title, text in {row for tooltip in tooltips for row in tooltip.items()}:
+        assert text not in ("", "null", "undefined", "NaN"), title
+        assert UNITLESS.fullmatch(title) or not re.fullmatch(r"[-+−]?[\d.,]+", text) or title.startswith("Change"), (
+            title
+        )
+
+
+@pytest.mark.parametrize("name", REPORTS)
+def test_a_report_can_be_read_in_a_wide_and_in_a_narrow_window(page, reports, name):
+    visit(page, reports[name])
+    page.eval_on_selector_all("details", "(folds) => folds.forEach((fold) => { fold.open = true; })")
+    page.wait_for_function(ALL_DRAWN)
+    check_links(page)
+    assert page.locator(".table + .files a:first-child").count() == page.locator("main table").count()
+    for figure in page.locator("figure:has(.chart)").all():
+        assert figure.locator(".files > *").count() >= 2
+        check_tooltips(figure)
+    assert overflowing(page) == []
+    assert page.eval_on_selector_all(".metrics", "(all) => all.every((t) => t.clientWidth <= t.parentNode.clientWidth)")
+
+    page.set_viewport_size({"width": 390, "height": 800})
+    page.wait_for_function(ALL_DRAWN)
+    assert overflowing(page) == []
+    scales = page.eval_on_selector_all(".chart svg", "(all) => all.map((s) => s.clientWidth / s.width.baseVal.value)")
+    assert min(scales) > 0.85, "a chart is laid out again, and not only shrunk"
+    assert all(canvas.bounding_box()["width"] > 300 for canvas in page.locator(".gantt canvas").all())
+
+
+def test_the_method_has_its_anchors_and_fits_a_narrow_window(page, reports):
+    page.set_viewport_size({"width": 390, "height": 800})
+    page.goto((reports["plugin"] / "statistics.html").as_uri())
+    assert any("#" in link for link in check_links(page))
+    assert overflowing(page) == []
+
+
+def test_the_contents_open_the_first_divergence_whose_pod_the_gantt_chart_finds(page, reports):
+    visit(page, reports["plugin"])
+    page.get_by_role("link", name="First divergence").press("Enter")
+    sentence = page.locator("#section-first-divergence > p").first
+    playwright.expect(sentence).to_be_in_viewport(timeout=60_000)
+    pod, node = re.search(r"pod (\S+) goes to (\S+) under ssd_first", sentence.inner_text()).groups()
+
+    page.get_by_role("link", name="Gantt chart").press("Enter")
+    search = page.locator(".gantt input")
+    output = page.locator(".gantt output")
+    page.locator(".gantt canvas").first.wait_for()
+    search.fill(pod)
+    search.press("Enter")
+    assert (
+        output.inner_text() == f"{pod} of j000 on {node} under ssd_first: waited 0.00 s, bound at 0.00 s for 8.25 min"
+    )
+    search.fill("J01")  # j010 to j019
+    assert "10 under default, 10 under ssd_first" in output.inner_text()
+    search.fill("nothing")
+    assert output.inner_text().startswith("No pod")
+
+
+def test_the_gantt_chart_opens_on_the_studied_policy_and_works_by_keyboard(page, reports):
+    visit(page, reports["quickstart"], "#section-gantt-chart")
+    canvas = page.locator(".gantt canvas").last
+    canvas.wait_for()
+    assert [menu.input_value() for menu in page.locator(".gantt select").all()] == ["default", "best-fit"]
+
+    described = []
+    for key in ("ArrowRight", "ArrowRight", "ArrowLeft", "ArrowDown"):
+        canvas.press(key)
+        described.append(re.match(r"(\S+) of \S+ on (\S+)", page.locator(".gantt output").inner_text()).groups())
+    first, later, back, below = described
+    assert back == first and later[0] != first[0] and later[1] == first[1] != below[1]
+
+    starts = []
+    for key in ("+", "Shift+ArrowRight"):
+        canvas.press(key)
+        starts.append(page.eval_on_selector(".gantt", "(figure) => figure.chart.time.from"))
+    assert starts[1] > starts[0]
+
+
+def saved(page, control):
+    with page.expect_download() as started:
+        control.press("Enter")
+    return started.value.suggested_filename, Path(started.value.path()).read_bytes()
+
+
+def first_pixel(png):
+    """Return the first pixel of an RGBA image, which no filter changes."""
+    start = png.index(b"IDAT")
+    (length,) = struct.unpack(">I", png[start - 4 : start])
+    return tuple(zlib.decompressobj().decompress(png[start + 4 : start + 4 + length])[1:5])
+
+
+def test_the_keyboard_saves_images_for_white_paper_from_a_dark_page(page, reports):
+    visit(page, reports["quickstart"], "#section-gantt-chart")
+    page.locator(".gantt canvas").first.wait_for()
+    name, svg = saved(page, page.locator("#change").get_by_role("button", name="Save SVG"))
+    assert name == "change.svg" and svg.startswith(b"<svg") and b"typical change in one draw" in svg
+    inks = set(re.findall(r'<text[^>]* fill="#(\w\w)', svg.decode()))
+    assert inks and all(int(red, 16) < 128 for red in inks)
+
+    for figure, stem in (("#change", "change"), (".gantt", "gantt")):
+        name, png = saved(page, page.locator(figure).get_by_role("button", name="Save PNG"))
+        assert (name, png[1:4], first_pixel(png)) == (f"{stem}.png", b"PNG", (255, 255, 255, 255))
+
+
+def test_the_keyboard_reaches_the_exported_files(page, reports):
+    report = reports["plugin"]
+    visit(page, report)
+    link = page.get_by_role("link", name="summary.csv").first
+    assert saved(page, link) == ("summary.csv", (report / "tables/summary.csv").read_bytes())
+    assert page.get_by_role("link", name="main.tex").is_visible()
+    # A browser opens a local file that it can show.
+    page.get_by_role("link", name="change.svg").press("Enter")
+    page.wait_for_url("**/figures/change.svg")
+
+
+@pytest.mark.parametrize(
+    ("name", "policy", "unit"), [("quickstart", "best-fit", "%"), ("plugin", "ssd_first", "\N{NO-BREAK SPACE}pp")]
+)
+def test_the_marker_of_a_change_shows_the_cell_of_the_table(page, reports, name, policy, unit):
+    visit(page, reports[name])
+    column = page.locator(".summary thead th").all_inner_texts().index(policy)
+    cell = page.locator(f".summary tbody tr > :nth-child({column + 1}) small").first.inner_text().removesuffix("*")
+    assert cell.endswith(unit)
+    page.locator(f'#change .mark-symbol path[aria-label*="Policy: {policy}"]').hover()
+    tooltip = page.locator("#vg-tooltip-element").inner_text()
+    assert re.search(r"Change from default:?\s+(.*)", tooltip)[1].split() == cell.split()
