@@ -377,7 +377,7 @@ def _jobs_with(tables: RunTables, column: str) -> Any:
     """Return the names of the jobs that have a time in ``column``, or whose every replica has."""
     jobs = columns_of(tables, "job_records")
     names = jobs.arrow("job")
-    if column not in tables.pods:
+    if column not in columns_of(tables, "pods"):
         return names.filter(jobs.is_known(column))
     incomplete = columns_of(tables, "replicas").arrow("job").filter(~_replicas_with(tables, column))
     return names.filter(~is_among(names, incomplete))
