@@ -23,6 +23,7 @@ _WIDTHS = (2.5, 20.0)
 _PANEL = 160
 _NARROW_PANEL = 110
 """Points of a panel with its labels: usually, and at least."""
+_NARROW_PLOT = 60
 _PRINT_HEIGHT = 0.55
 """A panel's height in print, as a share of that on the screen."""
 _LOW_PANEL = 45
@@ -114,9 +115,8 @@ def _lower(spec: dict[str, Any], layout: _Layout, height: float) -> _Layout:
     margin = height / math.ceil(len(panels) / layout.columns) - view * layout.height_factor
     candidates = [layout]
     for width in dict.fromkeys([layout.width, max(layout.width, 72 * PAGE_WIDTH)]):
-        first = layout.columns + 1 if width == layout.width else int(width // _PANEL)
-        wider = [_layout(spec, width, columns) for columns in range(first, int(width // _NARROW_PANEL) + 1)]
-        candidates += [one for one in wider if one.columns > layout.columns]
+        narrowest = max(_NARROW_PANEL, _label_width(spec, width) + _NARROW_PLOT)
+        candidates += [_layout(spec, width, count) for count in range(layout.columns + 1, int(width // narrowest) + 1)]
     for candidate in candidates:
         # Half a point per row is lost to rounding.
         fitting = (72 * PAGE_HEIGHT / math.ceil(len(panels) / candidate.columns) - margin - 0.5) / view

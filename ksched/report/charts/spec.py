@@ -139,7 +139,7 @@ def with_note(spec: Spec, *sentences: str) -> Spec:
     if not text:
         return spec
     style = {"orient": "bottom", "anchor": "start", "frame": "bounds", "fontWeight": "normal", "limit": 0}
-    return spec | {"title": {"text": [text], **style}}
+    return spec | {"title": {"text": [text], "offset": 8, **style}}
 
 
 def chart(frame: pd.DataFrame, layers: Sequence[Spec], height: int, *, panels: str = "", independent: str = "") -> Spec:

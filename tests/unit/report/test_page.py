@@ -71,7 +71,8 @@ def test_exported_figures_fit_a_column_with_text_of_at_least_7_pt(written: Path)
         svg = path.read_text()
         width, units = map(float, re.search(r'width="([\d.]+)pt".*?viewBox="0 0 ([\d.]+)', svg).groups())
         paper = float(re.search(rb"MediaBox \[0 0 ([\d.]+)", path.with_suffix(".pdf").read_bytes())[1])
-        assert (width, paper) == pytest.approx((3.33 * 72, 3.33 * 72), abs=0.5), path.name
+        inches = 7 if path.stem == "causes" else 3.33  # its three panels of 15 rows are taller than a page
+        assert (width, paper) == pytest.approx((inches * 72, inches * 72), abs=0.5), path.name
         assert min(map(float, re.findall(r'font-size="([\d.]+)px"', svg))) * width / units >= 7, path.name
 
 

@@ -28,7 +28,8 @@ from ksched.report.page.tables import Cell, Matrix, Section, column_scale
 
 MAX_SPLIT = 12
 """With more policies, only the difference of the one in the finding is split."""
-_CAUSE_NOTE = "Bar: a group's share of the jobs times its change, over all their runs. Gains are blue."
+_CAUSE_NOTE = "Bar: a group's share of the jobs times their mean change. Gains are blue."
+_POOLED_NOTE = "Each job counts equally, but in the tables each replicate does, so a small change can differ in sign."
 _MIN_LOSS = 0.005
 """The share of a difference from which a group that goes the other way is named."""
 _MAX_OFFSET = 0.1
@@ -152,8 +153,11 @@ def cause_section(comparison: Comparison, workload: str) -> Section | None:
     # A single group would only repeat the whole difference.
     parts = parts[parts.duplicated("by", keep=False)]
     title = f"Parts of the difference in {comparison.metrics[metric].noun()}: {policy} against {comparison.baseline}"
-    caption = "Each panel sums to the difference of means."
-    figures = [Figure("causes", title, caption, _parts_chart(parts))] if len(parts) else []
+    figures = []
+    if len(parts):
+        is_pooled = len(comparison.runs[workload][policy]) > 1
+        spec = with_note(_parts_chart(parts), _CAUSE_NOTE, _POOLED_NOTE if is_pooled else "")
+        figures.append(Figure("causes", title, "Each panel sums to the difference of means.", spec))
     if not _explains_answer(comparison, workload, policy, metric):
         return Section("Which jobs wait more or less", [], (), figures, tables)
     sentences = [cause(comparison, workload)] if len(comparison.workloads) > 1 else []
@@ -179,7 +183,7 @@ def _parts_chart(parts: pd.DataFrame) -> Spec:
     bars = mark("bar", x=x, y=category("group", frame["group"]), color=colour, tooltip=details)
     height = max(110, 15 * int(frame["panel"].value_counts().max()))
     spec = chart(frame, [bars], height, panels="panel", independent="xy")
-    return with_note(spec | {"columns": 2, "spec": spec["spec"] | {"width": 380}}, _CAUSE_NOTE)
+    return spec | {"columns": 2, "spec": spec["spec"] | {"width": 380}}
 
 
 def _short(group: str) -> str:

@@ -87,13 +87,12 @@ def _names(comparison: Comparison, workload: str, by: str) -> list[str]:
 
 
 def _waits(comparison: Comparison, workload: str, by: str, names: list[str]) -> Matrix:
-    policies = comparison.policies
-    means, tails = (
-        {(n, p): comparison.mean(p, workload, f"waiting_by_{by}_{statistic}", n) for n in names for p in policies}
-        for statistic in ("mean", "p99")
-    )
-    shown = shared_scale("s", means.values()).value
-    rows = [(n, [Cell(shown(means[n, p]), f"p99 {shown(tails[n, p])}") for p in policies]) for n in names]
+    rows = []
+    for name in names:
+        means = [comparison.mean(policy, workload, f"waiting_by_{by}_mean", name) for policy in comparison.policies]
+        tails = [comparison.mean(policy, workload, f"waiting_by_{by}_p99", name) for policy in comparison.policies]
+        shown = shared_scale("s", means).value
+        rows.append((name, [Cell(shown(mean), f"p99 {shown(tail)}") for mean, tail in zip(means, tails, strict=True)]))
     note = "Mean over jobs; one that never started counts until the end of the run."
     if len(comparison.seeds) > 1 and workload not in comparison.of_whole_replays:
         note += f" Each {comparison.replicate_name} with jobs of the {by} counts equally."
