@@ -69,9 +69,8 @@ recorded:
 
   decisions:
     row: "One row per placement, and per failed attempt that is the first of a wait, that a further plugin rejects, or that
-      preempts; in order. A further column `count` gives the number of attempts that a row stands for: its own, and the
-      failures of its pod until the next row. With `replay: {decisions: all}`, every attempt has a row instead. With
-      `decisions: none` there are no rows; `pods` still has `attempts` and `reason`."
+      preempts; in order. With `replay: {decisions: all}`, every attempt has a row. With `decisions: none` there are no
+      rows; `pods` still has `attempts` and `reason`."
     columns:
       seq: [integer, "Number of the attempt among all of the run, from 0."]
       t_us: [time, "When it was made."]
@@ -88,6 +87,8 @@ recorded:
       rejections: [list, "`plugin`, `reason` and number of `nodes` it was the first to reject. Nodes that preemption cannot help have entries of their own."]
       nominated_node: [string, "The node nominated by preemption; null: none."]
       victims: [list, "Preemption victims (namespace and name)."]
+      count: [integer, "The attempts that the row stands for: its own, and its pod's failures until the next row. Absent
+        with `decisions: all` or `none`."]
 
   samples:
     row: "One row per sample of the cluster's state."
