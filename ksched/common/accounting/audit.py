@@ -124,6 +124,8 @@ def _check_capacity(nodes: pa.Table, pods: pa.Table, start_column: str) -> Itera
         # A kubelet does not check extended resources that its node does not offer.
         ("milli-GPUs", ints(pods["gpu_milli"]), np.where(gpus > 0, 1000 * gpus, NEVER)),
     ):
+        if not requests.any():
+            continue
         used = np.concatenate([-requests[ran], requests[ran]])[order]
         np.cumsum(used, out=used)
         for at in np.flatnonzero(used > capacity[node])[:1]:

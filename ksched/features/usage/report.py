@@ -15,6 +15,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.rules import USAGE_ADVICE
 from ksched.report.charts.curves import time_figures
 from ksched.report.charts.figure import Figure
+from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.counting import Period, common_periods, durations_us
 from ksched.report.data.occupancy import has_served_usage, measured_us, usage_states
 from ksched.report.data.results import RunTables, once_a_run
@@ -93,7 +94,7 @@ def _time_mean(run: RunTables, column: str, periods: list[Period]) -> float:
 
 def _few_pods(run: RunTables) -> float:
     """Return a hundredth of the submitted pods, and at least one."""
-    return max(len(run.replay.replicas) // 100, 1)
+    return max(len(columns_of(run.replay, "replicas")) // 100, 1)
 
 
 def _unserved_by_service(run: RunTables) -> dict[str, float]:
