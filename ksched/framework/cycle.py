@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from itertools import chain
 from typing import Any, Protocol, TypeVar, overload
 
 import numpy as np
+import numpy.typing as npt
 
 from ksched.common import randomness
 from ksched.errors import PluginError
@@ -15,6 +15,7 @@ from ksched.framework.listers import Listers
 from ksched.framework.queue_view import OtherPodsView, QueuedPods, RunningPods
 from ksched.objects import KubeObject, PodSpec
 from ksched.tables import NodeTable, NodeView, PodView, unknown_names
+from ksched.tables.arrays import AnyArray
 from ksched.tables.unknown_names import note_optional, note_present
 from ksched.units import SECOND
 
@@ -308,14 +309,11 @@ def first_tie_break(seed: int, pod: PodView) -> int:
     return randomness.extended(randomness.stream_of(seed, SELECT_HOST), pod.workload, pod.index, 0, 1, 0)
 
 
-def first_tie_breaks(seed: int, names: Sequence[str], numbers: Sequence[Sequence[int]]) -> list[int]:
-    """Return ``cycle.tie_break()`` for the first attempts of some pods, given their ``numbers`` within workloads."""
-    workloads = np.fromiter(map(randomness.text_key, names), np.uint64).repeat(list(map(len, numbers)))
-    indexes = np.fromiter(chain.from_iterable(numbers), np.uint64)
-    draws: list[int] = randomness.extended_many(
-        randomness.stream_of(seed, SELECT_HOST), workloads, indexes, 0, 1, 0
-    ).tolist()
-    return draws
+def first_tie_breaks(seed: int, names: Sequence[str], sizes: npt.ArrayLike, indexes: npt.ArrayLike) -> AnyArray:
+    """Return ``cycle.tie_break()`` for the first attempts of the pods of some workloads, given their ``indexes``."""
+    workloads = np.fromiter(map(randomness.text_key, names), np.uint64).repeat(np.asarray(sizes))
+    numbers = np.asarray(indexes).astype(np.uint64)
+    return randomness.extended_many(randomness.stream_of(seed, SELECT_HOST), workloads, numbers, 0, 1, 0)
 
 
 class NodeLocalCycle(Cycle):

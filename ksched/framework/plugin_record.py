@@ -169,7 +169,7 @@ class PluginRecord:
     score_is_pure: bool = _promise(hook="score")
     """Leaving out a call of Score changes no later result, and it reads nothing about other pending pods."""
     prefers_first_name: bool = _promise(hook="score")
-    """Its only best node is the feasible one whose name sorts first."""
+    """Its only best node is the first feasible one: by name, or in the table if it ``follows_node_order``."""
     only_posts_binding: bool = _promise(hook="bind")
     """Bind does nothing but call ``handle.bind``."""
 

@@ -32,7 +32,7 @@ from ksched.gym.actions import Actions
 from ksched.gym.levels import Level
 from ksched.gym.rewards import Episode, OfResults, Reference, Step, Stepwise, primary_reward, reward_of
 from ksched.runs.direct.cluster import full_model_reasons
-from ksched.runs.direct.omitted import NeedsFullModel, watching_for_handovers
+from ksched.runs.direct.omitted import LeavesTableLoop, NeedsFullModel, watching_for_handovers
 from ksched.runs.feature import Setup
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import Simulation, setup_of
@@ -196,12 +196,14 @@ class PausedRun:
 
 
 RunT = TypeVar("RunT", bound=PausedRun)
+T = TypeVar("T")
 
 
 class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
-    """An environment with one run per episode, on the direct path if the run can take it."""
+    """An environment with one run per episode, on the fastest route that the run can take."""
 
     metadata = {"render_modes": []}  # noqa: RUF012  Gymnasium's own declaration
+    _may_loop = False
 
     def __init__(self, episodes: Episodes, actions: int, render_mode: str | None) -> None:
         if render_mode is not None:
@@ -254,12 +256,21 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         self._spec = replace(spec, plugin_hashes={})  # its plugins are loaded and cannot change
         self._reference = Reference(self._spec, self._episodes.keys)
         self._number = number
-        try:
-            with watching_for_handovers():
-                return self._observe(self._replay())
-        except NeedsFullModel:
-            self._needs_full_model = True
-            return self._observe(self._replay())
+        return self._on_a_route(self._observe)
+
+    def _on_a_route(self, action: Callable[[RunT], T], run: RunT | None = None) -> T:
+        """Act on the episode's run. If its route leaves out what that needs, repeat the episode on a fuller one."""
+        while True:
+            try:
+                with watching_for_handovers():
+                    return action(run or self._replay())
+            except LeavesTableLoop:
+                self._may_loop = False
+            except NeedsFullModel:
+                if self._needs_full_model:
+                    raise
+                self._needs_full_model = True
+            run = None
 
     def step(self, action: np.int64) -> Transition:
         """Apply an action and advance to the agent's next decision.
@@ -277,12 +288,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
             slot = int(action)
         except (TypeError, ValueError):
             raise InputError(f"action {action!r}: expected a number from 0 to {self._actions - 1}") from None
-        try:
-            with watching_for_handovers():
-                transition = self._step(self._run, slot)
-        except NeedsFullModel:
-            self._needs_full_model = True
-            transition = self._step(self._replay(), slot)
+        transition = self._on_a_route(lambda run: self._step(run, slot), self._run)
         self._taken.append(slot)
         self._earned += transition[1]
         if transition[2] or transition[3]:
@@ -301,14 +307,21 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
             self._begin(self._number, self._spec)
 
     def _replay(self) -> RunT:
-        """Simulate the episode up to the present. Both paths give the same states, so the actions stay valid."""
+        """Simulate the episode up to the present. All routes give the same states, so the actions stay valid."""
         self.close()
         spec = self._spec
         setup = setup_of(self._with_agent(spec), like=self._setups[self._number])
         direct = not (self._needs_full_model or any(full_model_reasons(setup)))
         sampled = isinstance(self._reward, OfResults)
         with ignoring_division_by_zero, setup.copy.resumed():
-            simulation = Simulation(spec, lambda done, total: None, setup=setup, direct=direct, takes_samples=sampled)
+            simulation = Simulation(
+                spec,
+                lambda done, total: None,
+                setup=setup,
+                direct=direct,
+                takes_samples=sampled,
+                may_loop=self._may_loop,
+            )
             with simulation.unknown_names, simulation.showing_features():
                 self._run = run = self._paused(simulation)
                 for action in self._taken:

@@ -132,6 +132,8 @@ class JobSchedulingEnv(EpisodeEnv[_JobRun]):
     The arguments are those of :func:`make`. An episode must stay in the thread that reset it.
     """
 
+    _may_loop = True
+
     def __init__(
         self,
         source: Any,

@@ -105,7 +105,7 @@ class Episode:
     def did_less_work(self, *, only_services: bool = False) -> bool:
         """Return whether a timed replay delivered less than the reference, which is simulated only if it may have."""
         ledger = self.simulation.recorder.ledger
-        if ledger is None or ledger.log.all_completed or did_all_work(self.tables.run, only_services=only_services):
+        if ledger is None or ledger.all_completed or did_all_work(self.tables.run, only_services=only_services):
             return False
         meter = WorkMeter()
         meter.add("reference", self.reference)

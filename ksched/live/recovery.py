@@ -26,6 +26,7 @@ from ksched.framework import (
 from ksched.framework.diagnostics.metering import override_methods
 from ksched.framework.diagnostics.mistakes import plugin_error
 from ksched.framework.events import OnlyPods, QueueingHint
+from ksched.framework.jobs.columns import Row
 from ksched.framework.jobs.store import Job, JobStore
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.protocols import Handle
@@ -268,7 +269,7 @@ class JobRecovery:
             self._warn(warnings.popitem()[0].text)
         store = self._store
         shown = self._show(self._suspects.popleft()) if self._suspects else []
-        changed = store.changed | store.dirty
+        changed = store.changed | {job.row: None for job in store.dirty}
         try:
             result = self._jobs.planner.plan(now)
         except Exception as error:
@@ -287,10 +288,10 @@ class JobRecovery:
         self._store.hide(jobs, undo=True)
         return [job for job in jobs if job.pods]
 
-    def _narrow_down(self, shown: list[Job], changed: dict[Job, None], message: str) -> None:
+    def _narrow_down(self, shown: list[Job], changed: dict[Row, None], message: str) -> None:
         """Hide the jobs that may have caused a failure."""
         store = self._store
-        suspects = [job for job in store.listed if job in changed] or list(store.listed)
+        suspects = [row.job for row in store.rows if row in changed] or [row.job for row in store.rows]
         store.hide(suspects)
         if len(suspects) == 1 and suspects == shown:
             self._report(suspects[0], message)

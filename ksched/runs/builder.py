@@ -26,7 +26,7 @@ from ksched.traces.replaying.images import has_images, image_lookup, image_sizes
 from ksched.traces.replaying.pod_templates import with_images
 
 if TYPE_CHECKING:
-    from ksched.runs.jobs.ledger import JobLedger
+    from ksched.runs.jobs.books import Books
     from ksched.runs.recording.recorder import Recorder
     from ksched.traces.replaying.replay import Replay
 
@@ -131,7 +131,7 @@ class AssembledCluster(Cluster):
         """Wrap a client for writing the workloads of a trace."""
         return WorkloadClient(client, self.processes, self.controllers.trace_replicas)
 
-    def row_client(self, ledger: JobLedger | None, recorder: Recorder) -> RowClient | None:
+    def row_client(self, books: Books | None, recorder: Recorder) -> RowClient | None:
         """Return the client that submits pods without objects, if there is one. Without a ``ledger`` they never end."""
         return None
 

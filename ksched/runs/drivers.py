@@ -23,10 +23,10 @@ from ksched.framework import Decision
 from ksched.objects import KubeObject, Pod, PodDisruptionBudget
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.estimates import learned_estimates
+from ksched.runs.jobs.books import Books
 from ksched.runs.jobs.held_arrivals import HeldArrivals
 from ksched.runs.jobs.interruptions import PREEMPTION
 from ksched.runs.jobs.recovery import Recovery
-from ksched.runs.jobs.run_end import RunEnd
 from ksched.runs.node_changes import NodeChanges
 from ksched.runs.owner_scale import OwnerScales
 from ksched.runs.recorded_start import RecordedStart
@@ -146,31 +146,23 @@ class Driver:
 class TimedDriver(Driver):
     """Follows the trace's clock. The run ends at the horizon, or when nothing more can happen."""
 
-    def _begin_ledger(self) -> None:
-        cluster = self.cluster
+    def _open_books(self) -> None:
         self.arrived_replicas = 0
-        assert self.recorder.ledger is not None
-        self._ledger = self.recorder.ledger
         last_change = max((change.time_ns for change in self.node_changes if change.action != "leave"), default=0)
         horizon = self.options.get("horizon")
-        self._end = RunEnd(
-            cluster, cluster.features, self._ledger, self._stop, horizon=horizon, last_node_change=last_change
-        )
+        self._books = Books(self.cluster, self.recorder, self._stop, horizon=horizon, last_node_change=last_change)
+        self._ledger = self._books.ledger
+        self._end = self._books.end
         if self._source.rejected:
             last_rejected, _ = self._source.rejected[-1]
             self._run_until(last_rejected.time_ns)
 
     def _run_until(self, time_ns: int) -> None:
         """Keep the run from ending before a time, except at its horizon."""
+        self._end.expect()
+        self.kernel.call_at(max(time_ns, self.kernel.now), self._end.happened, priority=OBSERVE)
 
-        def reached() -> None:
-            self._end.expected -= 1
-            self._end.changed()
-
-        self._end.expected += 1
-        self.kernel.call_at(max(time_ns, self.kernel.now), reached, priority=OBSERVE)
-
-    def _finish_ledger(self) -> None:
+    def _close_books(self) -> None:
         """Enter the rejected jobs, and give the pods that still wait their lasting reasons."""
         for arrival, reason in self._source.rejected:
             if arrival.time_ns <= self.end_ns:
@@ -208,7 +200,7 @@ class Timestamp(TimedDriver):
     """Submits the objects or rows of any trace at their times."""
 
     def begin(self) -> None:
-        self._begin_ledger()
+        self._open_books()
         cluster = self.cluster
         ledger = self._ledger
         # Without a race, a kubelet rejects a pod only if the policy lacks a filter.
@@ -223,7 +215,7 @@ class Timestamp(TimedDriver):
         self._estimates = learned_estimates(cluster.setup.trace(), self.options, cluster.seed)
         if self._estimates is not None:
             ledger.on_completed.append(self._estimates.completed)
-        self._rows = cluster.row_client(ledger, self.recorder)
+        self._rows = cluster.row_client(self._books, self.recorder)
         if self._rows is not None:
             self._arrivals = chain.from_iterable(self._rows.prepare(self._arrivals))
         if self.node_changes:
@@ -241,6 +233,7 @@ class Timestamp(TimedDriver):
         if self.replay.awaited:
             ledger.on_closed.append(lambda arrival: self._held_arrivals.replica_ended(arrival.workload_id))
         self._held_arrivals = HeldArrivals(self.replay, self.kernel, self._release, self._end, ledger.on_awaited_ended)
+        self._end.expect()  # the last arrival
         self._wait_for_next()
         # The services and nodes of a history cost for as long as it was observed.
         if (observed_us := observed_span(cluster.setup.trace())) is not None:
@@ -272,9 +265,8 @@ class Timestamp(TimedDriver):
     def _wait_for_next(self) -> None:
         arrival = next(self._arrivals, None)
         if arrival is None:
-            self._end.all_arrived()
+            self._end.last_arrived()
         else:
-            self._end.expected += 1
             time, now = arrival.time_ns, self.kernel.now
             self.kernel.call_at(time if time > now else now, self._arrive, arrival, priority=SUBMIT)
 
@@ -285,7 +277,6 @@ class Timestamp(TimedDriver):
         else:
             for listener in self._ledger.on_held:
                 listener(arrival if self._estimates is None else self._estimates.annotated(arrival))
-        self._end.expected -= 1
         self._wait_for_next()
         if self._rows is not None:
             self._rows.proceed()
@@ -308,7 +299,7 @@ class Timestamp(TimedDriver):
         if due is None:
             self._submit(arrival)
             return
-        self._end.expected += 1
+        self._end.expect()
         deletion = self.kernel.call_at(max(due, self.kernel.now), self._expire, arrival, priority=END)
 
         def created(result: KubeObject | None, error: Exception | None) -> None:
@@ -321,13 +312,12 @@ class Timestamp(TimedDriver):
     def _expire(self, arrival: Arrival) -> None:
         self._ledger.delete(arrival)
         self.client.withdraw(arrival)
-        self._end.expected -= 1
-        self._end.changed()
+        self._end.happened()
 
     def finish(self) -> None:
         super().finish()
         self._ledger.finish(self._held_arrivals.held())
-        self._finish_ledger()
+        self._close_books()
 
     def notes(self) -> tuple[str, ...]:
         counts = self._recovery.restarts + Counter({PREEMPTION.reason: self._ledger.suspensions})

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from functools import cache
+from itertools import repeat
 from statistics import NormalDist
 from typing import Any, Literal
 
@@ -18,9 +21,9 @@ from ksched.traces.named.named_workloads import is_named_workload
 from ksched.traces.replaying.dependencies import has_transfers
 from ksched.traces.replaying.pod_metadata import seconds_text
 from ksched.traces.replaying.pod_templates import with_annotations
-from ksched.traces.replaying.replay import Arrival, Replay
+from ksched.traces.replaying.replay import Arrival, PlainJobs, Replay
 from ksched.traces.speeds import has_derived_speeds, has_speeds
-from ksched.traces.trace import Trace, column, valid, workload_rows
+from ksched.traces.trace import Array, Trace, column, valid, workload_rows
 from ksched.units import SECOND
 
 MAX_TASKS = 8000
@@ -78,6 +81,12 @@ class Estimates(Options):
             noise *= self.spread ** _NORMAL.inv_cdf(min(normal, 1 - 2**-53))
         return seconds * self.factor * noise
 
+    def of_all(self, seconds: Array, workloads: Array, seed: int) -> Array:
+        """Do :meth:`of` for several workloads."""
+        if self.is_exact:
+            return seconds * self.factor
+        return np.array(list(map(self.of, seconds.tolist(), workloads.tolist(), repeat(seed))))
+
 
 def default_estimates(trace: Trace) -> Estimates | None:
     """Return the estimates of a timestamp replay that sets none: a named workload may bring its own."""
@@ -94,16 +103,33 @@ def with_estimates(replay: Replay, trace: Trace, estimates: Estimates, seed: int
     if estimates.source == "history":
         return replay
     requested = _requested(trace, estimates) if estimates.source == "requested" else None
-    bags = _bags_of_tasks(trace)
+    bags = _bags_of_tasks(trace) if requested is None else set()
+
+    @cache
+    def requested_by_id() -> dict[int, float]:
+        assert requested is not None
+        return dict(zip(column(trace.workloads, "workload_id").tolist(), requested.tolist(), strict=True))
 
     def estimated(arrival: Arrival) -> Arrival:
         if requested is not None:
-            return _estimated(arrival, requested.get(arrival.workload_id), estimates, seed)
+            return _estimated(arrival, requested_by_id()[arrival.workload_id], estimates, seed)
         if arrival.workload_id in bags:
             arrival = _with_shares(arrival)
         return _estimated(arrival, max(ns or 0 for ns in arrival.run_ns) / SECOND, estimates, seed)
 
-    return replay.changed(estimated, only_annotates=True)
+    def of_pods(plain: PlainJobs) -> Array:
+        """Return what ``pod.estimated_run_s`` reads from those annotations."""
+        workloads = column(trace.workloads, "workload_id")[plain.workloads]
+        longest_ns = np.maximum.reduceat(plain.run_ns, plain.sizes.cumsum() - plain.sizes)
+        given_s = longest_ns / SECOND if requested is None else requested[plain.workloads]
+        seconds = (np.rint(estimates.of_all(given_s, workloads, seed) * 1e6) / 1e6)[plain.job]
+        for pod in np.flatnonzero(np.isin(workloads, list(bags))[plain.job]).tolist():
+            longest = longest_ns.item(plain.job.item(pod))
+            if plain.run_ns.item(pod) < longest:
+                seconds[pod] = round(seconds.item(pod) * (plain.run_ns.item(pod) / longest), 6)
+        return seconds
+
+    return replace(replay.changed(estimated, only_annotates=True), estimates_s=of_pods)
 
 
 def _bags_of_tasks(trace: Trace) -> set[int]:
@@ -197,7 +223,8 @@ def learned_estimates(trace: Trace, options: Mapping[str, Any], seed: int) -> Le
     return LearnedEstimates(trace, estimates, seed) if estimates.source == "history" else None
 
 
-def _requested(trace: Trace, estimates: Estimates) -> dict[int, float]:
+def _requested(trace: Trace, estimates: Estimates) -> Array:
+    """Return the requested run time by row of ``workloads``; infinite if there is none."""
     workloads = trace.workloads
     known = valid(workloads, "requested_runtime_us")
     requested = column(workloads, "requested_runtime_us") / 1e6
@@ -208,12 +235,12 @@ def _requested(trace: Trace, estimates: Estimates) -> dict[int, float]:
         speeds = np.zeros(len(requested))
         np.maximum.at(speeds, workload_rows(trace), top_speeds(trace, True))
         requested = requested * speeds
-    return dict(zip(column(workloads, "workload_id")[known].tolist(), requested[known].tolist(), strict=True))
+    return np.where(known, requested, np.inf)
 
 
 def _estimated(arrival: Arrival, seconds: float | None, estimates: Estimates, seed: int) -> Arrival:
     """Annotate the pods with the source's value and its error, unless there is none or they run until deleted."""
-    if seconds is None or arrival.run_ns.count(None) == len(arrival.run_ns):
+    if seconds is None or seconds == np.inf or arrival.run_ns.count(None) == len(arrival.run_ns):
         return arrival
     text = seconds_text(round(estimates.of(seconds, arrival.workload_id, seed) * 1e6))
     return arrival.with_objects(tuple([with_annotations(obj, {ESTIMATED_RUN: text}) for obj in arrival.objects]))

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from ksched.objects import KubeObject, Node
     from ksched.question import TraceTraits
     from ksched.runs.cluster_options import ClusterOptions
+    from ksched.runs.recording.pod_log import FinalPods
     from ksched.runs.recording.recorder import Recorder
     from ksched.runs.source import Source
     from ksched.tables import SpecInfo
@@ -215,6 +216,9 @@ class Feature(Generic[OptionsT]):
     def observed_until(self, horizon: int | None) -> int:
         """Return the time (ns) up to which services that never end must run, to show its effect on them."""
         return 0
+
+    def fill(self, pods: FinalPods) -> None:
+        """Take the columns of a run in the table loop, before :meth:`tables`. No listener has heard of its pods."""
 
     def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
         """Return warnings about settings that may not do what the author intended."""

@@ -34,6 +34,7 @@ from ksched.runs.builder import AssembledCluster, source_hashes
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.direct.cluster import DirectCluster, full_model_reasons
 from ksched.runs.direct.loop.conditions import table_jobs
+from ksched.runs.direct.loop.job_loop import JobLoop
 from ksched.runs.direct.loop.table_loop import TableLoop
 from ksched.runs.direct.omitted import LeavesTableLoop, NeedsFullModel, OmittedFieldRead, watching_for_handovers
 from ksched.runs.disclosures import disclosures_of
@@ -208,7 +209,7 @@ def _complete(
         warnings += of_kind("slow-run", slowness_warnings(simulation.cluster, simulation.pods, observer), Rank.MINOR)
     timing = {"plugins": [row for meter in meters for row in meter.rows()]} if meters else {}
     job_levels = [scheduler.jobs for scheduler in simulation.cluster.schedulers if scheduler.jobs is not None]
-    was_outranked = any(level.planner.was_outranked for level in job_levels)
+    was_outranked = any(level.planner.was_outranked or level.planner.store.queue.was_outranked for level in job_levels)
     inputs = inputs_read(simulation.trace, simulation.unknown_names)
     output = simulation.output(timing, close=True)
     changes = simulation.copy.changes()
@@ -311,7 +312,7 @@ class Simulation:
         self._wants_estimates = setup.is_timed and "estimates" not in options
         self._driver = self._driver_type(source)(cluster, client, self.recorder, source, options, progress)
         if spec.external is None:
-            count_effects(frameworks, sampled_share(self.pods))
+            count_effects(frameworks, sampled_share(self.pods, len(self._driver.replay)))
         with self.showing_features():
             self._driver.begin()
 
@@ -319,7 +320,8 @@ class Simulation:
         if self._may_loop and isinstance(self.cluster, DirectCluster):
             try:
                 with self.showing_features():
-                    return partial(TableLoop, table_jobs(self.cluster, self.recorder, source))
+                    jobs = table_jobs(self.cluster, self.recorder, source)
+                return partial(TableLoop if self.scheduler.jobs is None else JobLoop, jobs)
             except LeavesTableLoop as reason:
                 self.not_looped = str(reason)
         return MODES[self._mode]

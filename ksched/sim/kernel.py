@@ -111,6 +111,13 @@ class Kernel:
         heap = self._heap
         return not (self._soon or self._stopped or (heap and heap[0][0] == self.now and heap[0][1] <= priority))
 
+    def skip_to(self, time: int) -> bool:
+        """Move the clock on within the call under way, unless another call is due by then. Return whether it moved."""
+        if self._soon or self._stopped or (self._heap and self._heap[0][0] <= time):
+            return False
+        self.now = time
+        return True
+
     @property
     def pending(self) -> int:
         """Number of calls still to run, housekeeping left out."""

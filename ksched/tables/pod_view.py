@@ -303,12 +303,15 @@ class PodView:
     @property
     def estimated_run_s(self) -> float | None:
         """The estimated run time in seconds, as configured by ``replay: {estimates: ...}``; None if unset."""
-        estimate = self.plain_annotations.get(ESTIMATED_RUN)
-        if estimate is None:
-            note("estimate", "estimated_run_s")
-        else:
+        if ESTIMATED_RUN in self.plain_annotations:
             note_run_time(ESTIMATED_RUN)
-        seconds = _number(estimate)
+        else:
+            note("estimate", "estimated_run_s")
+        return self.plain_estimate_s()
+
+    def plain_estimate_s(self) -> float | None:
+        """Return :attr:`estimated_run_s` for ksched's own use, which does not count as a read by a plugin."""
+        seconds = _number(self.plain_annotations.get(ESTIMATED_RUN))
         if seconds is None or ESTIMATED_SHARES not in self.plain_annotations:
             return seconds
         return round(seconds * _shares(self.plain_annotations[ESTIMATED_SHARES]).get(str(self.index), 1.0), 6)

@@ -28,6 +28,9 @@ class RunTimes(Protocol):
     has_lockstep: bool
     """Whether the pods of a gang run at the speed of the slowest."""
 
+    depends_only_on_node: bool
+    """Whether every pod has the annotated speed of its node."""
+
     def pace(self, pod: PodView, node: Node) -> Pace:
         """Answer for a single node."""
 

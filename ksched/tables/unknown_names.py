@@ -40,6 +40,8 @@ WATCHED_COLUMNS = 500
 _VIEWS = (
     "ksched.tables",
     "ksched.framework.jobs.table",
+    "ksched.framework.jobs.columns",
+    "ksched.framework.jobs.store",
     "ksched.framework.jobs.completed",
     "ksched.framework.cycle",
     "ksched.framework.queue_view",

@@ -8,13 +8,13 @@ from unittest.mock import patch
 import pytest
 
 import ksched
-from ksched.cluster.scheduler.plan_promise import PlanPromise
 from ksched.cluster.scheduler.shortages import Shortages
 from ksched.errors import InputError
 from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.framework import Framework, SchedulingQueue
 from ksched.framework.decide.totals import StateTotals
+from ksched.framework.jobs.planner import Planner
 from ksched.framework.shortcuts import Shortcut, disabled_shortcuts
 from ksched.runs import drivers, unobserved
 from ksched.runs.direct.bypass import QueueBypass
@@ -33,7 +33,7 @@ WITNESSES = {
     Shortcut.BULK_RETRIES: (SchedulingQueue, "fail_next"),
     Shortcut.SHORTAGES: (Shortages, "_update"),
     Shortcut.OMITTED_WRITES: (unobserved, "_watching_fields"),
-    Shortcut.SKIPPED_PLANS: (PlanPromise, "may_start"),
+    Shortcut.SKIPPED_PLANS: (Planner, "may_change"),
 }
 """A function that runs only if the shortcut is taken."""
 

@@ -48,7 +48,7 @@ def evaluate(policy, workload="jobs", **keys):
 @pytest.mark.slow
 @pytest.mark.parametrize("declares", ["", "node_local = True"])
 def test_the_counts_equal_those_worked_out_by_hand(monkeypatch, declares):
-    monkeypatch.setattr("ksched.runs.simulation.sampled_share", lambda pods: 1)
+    monkeypatch.setattr("ksched.runs.simulation.sampled_share", lambda pods, jobs: 1)
     nodes = [{"name": f"n{cores}", "cpu": cores, "mem_gb": 8} for cores in (2, 4, 6)]
     # Each pod has the cluster to itself. The first two fit on three and two nodes, the third on one, the last on none.
     jobs = [{"submit": 10 * at, "run": 1, "cpu": cpu, "mem_gb": 1} for at, cpu in enumerate([1, 3, 5, 7])]
@@ -76,7 +76,7 @@ def test_counting_changes_no_decision_and_no_state(monkeypatch):
     policy = plugin("100 * (nodes.rows == self.calls % 12)")
     placements = []
     for share, name in ((0, "none"), (1, "all")):
-        monkeypatch.setattr("ksched.runs.simulation.sampled_share", lambda pods, share=share: share)
+        monkeypatch.setattr("ksched.runs.simulation.sampled_share", lambda pods, jobs, share=share: share)
         result = evaluate(policy, output=name, replay={"decisions": "none"})
         assert result.table("plugin_effects")["decisions"].max() == 80 * share
         placements.append(result.table("pods")["node"].tolist())

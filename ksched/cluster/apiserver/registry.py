@@ -8,6 +8,8 @@ from functools import partial
 from typing import Any
 
 import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
 
 from ksched.cluster.apiserver.cacher import Cacher
 from ksched.cluster.apiserver.errors import bad_request
@@ -135,14 +137,35 @@ class Names:
     def uid(self) -> str:
         """Return the next uid: in the form of a UUID, unique within the run."""
         self._uids_made += 1
-        return f"{self._uid_head}{self._uids_made:012x}"
+        return self.uid_of(self._uids_made)
+
+    def uid_of(self, number: int) -> str:
+        """Return the uid with a number."""
+        return f"{self._uid_head}{number:012x}"
+
+    def take_uids(self, count: int) -> int:
+        """Set the next uids aside, and return the number of the first."""
+        self._uids_made += count
+        return self._uids_made - count + 1
 
     def generate(self, base: str) -> str:
         """Append five random characters to ``base``, which is truncated if the name would be too long."""
         if not self._ready:
-            drawn = self._generator.integers(0, len(ALPHABET), size=(_BLOCK, _SUFFIX))
-            self._ready = _LETTERS[drawn].view(f"U{_SUFFIX}").ravel().tolist()
+            self._ready = self._draw().tolist()
         return base[:_MAX_BASE] + self._ready.pop()
+
+    def generate_all(self, bases: pa.Array) -> pa.Array:
+        """Call :meth:`generate` for each of some strings."""
+        blocks = [np.array(self._ready[::-1], dtype=f"U{_SUFFIX}")]
+        blocks += [self._draw()[::-1] for _ in range(len(self._ready), len(bases), _BLOCK)]
+        suffixes = np.concatenate(blocks)
+        self._ready = suffixes[len(bases) :][::-1].tolist()
+        truncated = pc.utf8_slice_codeunits(bases, 0, _MAX_BASE)
+        return pc.binary_join_element_wise(truncated, pa.array(suffixes[: len(bases)]), "")
+
+    def _draw(self) -> np.ndarray[Any, Any]:
+        drawn = self._generator.integers(0, len(ALPHABET), size=(_BLOCK, _SUFFIX))
+        return _LETTERS[drawn].view(f"U{_SUFFIX}").ravel()
 
 
 def gated(kind: Kind[Any], features: Features) -> Kind[Any]:

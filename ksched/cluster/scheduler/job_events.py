@@ -51,6 +51,7 @@ class JobEvents:
             self._without_claims[pod.uid] = pod
             return True
         job = None
+        first_new = self._store.next_id
         operator = self._workers.operator
         if operator is not None and (owner := pod.plain_annotations.get(WORKER_OF)) is not None:
             job = next((job for job in self._planner.starting if job.id == int(owner)), None)
@@ -66,8 +67,10 @@ class JobEvents:
         if spec.node_name:
             job.nodes[pod.uid] = spec.node_name
             self._trigger.replan()
+        elif job.id >= first_new:
+            self._trigger.job_arrived(job)
         else:
-            self._trigger.job_arrived(job, pod.priority)
+            self._trigger.replan()
         return True
 
     def _awaits_claims(self, pod: PodView) -> bool:
@@ -138,7 +141,7 @@ class JobEvents:
                 only_frees &= self._remove_of_job([pod.uid], interrupted, succeeded)
         self.offered.clear()
         if only_frees:
-            self._trigger.capacity_freed()
+            self._trigger.check_capacity()
         else:
             self._trigger.replan()
 

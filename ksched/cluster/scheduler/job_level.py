@@ -18,7 +18,6 @@ from ksched.cluster.scheduler.job_reports import JobReports
 from ksched.cluster.scheduler.job_starts import JobStarts
 from ksched.cluster.scheduler.job_stops import JobStops
 from ksched.cluster.scheduler.loop import SchedulingLoop
-from ksched.cluster.scheduler.plan_promise import PlanPromise
 from ksched.cluster.scheduler.plan_trigger import CHECK, PLAN, PlanTrigger
 from ksched.cluster.scheduler.port import Handlers
 from ksched.cluster.scheduler.state import SchedulerState
@@ -33,7 +32,7 @@ from ksched.framework.jobs.store import Job
 from ksched.framework.shortcuts import Shortcut
 from ksched.sim.kernel import MILLISECOND, SECOND
 
-_MAX_PLANS = 500
+MAX_PLANS = 500
 """Plans within a millisecond that are always tolerated."""
 
 
@@ -50,18 +49,22 @@ class JobLevel:
         self._loop = loop
         self._kernel = kernel = state.kernel
         self.planner = planner = Planner(frameworks[0])
+        planner.decides_at_once = state.decides_at_once
         self.make_plan: Callable[[int], tuple[JobPlan, JobTable]] = planner.plan
         self.reports = reports = JobReports(state, planner)
         self.trigger = trigger = PlanTrigger(kernel, reports, self._step)
         self.workers = workers = ElasticWorkers(planner, kernel)
         self.events = JobEvents(state, planner, trigger, reports, workers, profiles)
         self._starts = JobStarts(state, planner, trigger, reports, workers, frameworks, loop.activate)
+        self.confinement = self._starts.confinement
         self.evictions = JobEvictions(state, planner, trigger, self._starts.cancel)
         self._stops = JobStops(state, planner, trigger, reports, workers, self.evictions)
         self._store = planner.store
         self._asks_post_filters = planner.allocates and any(each.preempts_any_priority for each in frameworks)
-        self._skips_plans = Shortcut.SKIPPED_PLANS.is_on() and not self._asks_post_filters
-        self._trusts_capacity = frameworks[0].searches_all and frameworks[0].algorithm is Algorithm.CACHED
+        trusts_capacity = frameworks[0].searches_all and frameworks[0].algorithm is Algorithm.CACHED
+        self.skips_plans = Shortcut.SKIPPED_PLANS.is_on() and trusts_capacity and not self._asks_post_filters
+        self._is_settled = False
+        """Whether the last plan was complete, and has left nothing reserved or stalled."""
         self._millisecond = 0
         self._plan_count = 0
         self._most_jobs = 0
@@ -145,9 +148,8 @@ class JobLevel:
         """Admit the next job, after as many plans as that takes."""
         trigger = self.trigger
         while not (self.planner.starting and self._starts.admit_next()):
-            if trigger.due is CHECK:
-                self._store.sync(self._kernel.now)
-                trigger.settle_check()
+            if trigger.due is CHECK and self._may_change():
+                trigger.require(PLAN)
             if trigger.due is not PLAN:
                 trigger.rest()
                 return
@@ -157,6 +159,14 @@ class JobLevel:
             if not self._kernel.comes_next(PLAN_JOBS):  # let evictions take effect first
                 return
 
+    def _may_change(self) -> bool:
+        """Shortcut: return False if the policies have promised that a plan would change nothing now."""
+        if not (self.skips_plans and self._is_settled):
+            return True
+        self._store.sync(self._kernel.now)
+        self.planner.reset_room()
+        return self.planner.may_change()
+
     def _plan(self) -> None:
         """Ask the policies for a plan, carry it out, and decide when to ask again."""
         # An admitted job that can no longer start goes back to waiting, so that the policies may decide about it.
@@ -165,6 +175,7 @@ class JobLevel:
         has_stalled = bool(self._store.states.stalled)
         has_new_offers = self._asks_post_filters and self.planner.is_outdated()
 
+        self._is_settled = False
         self.trigger.begin_plan()
         plan, jobs = self.make_plan(self._kernel.now)
         self._count_plan(len(jobs))
@@ -177,17 +188,19 @@ class JobLevel:
 
         # No decision may rest on a guess of where an earlier job of this plan will land.
         is_cut = plan.guesses.resolve()
-        reserves = self._reserves(plan)
+        reserves = self.confinement.reserves(plan)
         self._carry_out_changes(plan, jobs, reserves)
         if is_cut:
             self.reports.keep_order(plan, jobs)
-            self._plan_the_rest_again(jobs)
+            self.planner.repeat_plan(plan)
+            self.trigger.replan()
             return
 
         if not self.planner.allocates:  # the policies only hold jobs, and leave the rest to the scheduling queue
             self._starts.admit_all(plan, jobs)
         self.reports.report_waiting(plan, jobs)
-        self.trigger.end_plan(self._promise(plan, jobs, is_settled=not (reserves or has_stalled)))
+        self.trigger.end_plan()
+        self._is_settled = not (reserves or has_stalled)
         self._follow_up(plan, jobs, has_new_offers)
 
     def _carry_out_changes(self, plan: JobPlan, jobs: JobTable, reserves: bool) -> None:
@@ -198,20 +211,7 @@ class JobLevel:
         if self._store.states.stalled and any(change.preemptor is not None for change in plan.changes.values()):
             self._stops.recall_stalled()
         for row, change in plan.changes.items():
-            self._carry_out(self._store.listed[row], change, reserves, row in plan.guesses.pinned)
-
-    def _plan_the_rest_again(self, jobs: JobTable) -> None:
-        """Let the policies decide again about what was cut from their plan, as if they had not seen it."""
-        self.planner.reopen_rounds()
-        self._store.changed |= jobs.changed_jobs
-        self.trigger.replan()
-
-    def _promise(self, plan: JobPlan, jobs: JobTable, *, is_settled: bool) -> PlanPromise | None:
-        """Shortcut: return what the policies promise about their next plans, so that some need not be made."""
-        has_promised = plan.only_starts or plan.blocked_priority is not None
-        if has_promised and is_settled and self._skips_plans:
-            return PlanPromise(self.planner, plan, jobs, trusts_capacity=self._trusts_capacity)
-        return None
+            self._carry_out(jobs.record(row), change, reserves, row in plan.guesses.pinned)
 
     def _follow_up(self, plan: JobPlan, jobs: JobTable, has_new_offers: bool) -> None:
         """Ask for the further plans that a plan needs. PostFilter plugins get their turn after the last one."""
@@ -223,16 +223,6 @@ class JobLevel:
         elif self._asks_post_filters and not self.planner.starting:
             self._offer_to_post_filters(plan, jobs)
         self.trigger.wake_at(plan.wake_ns)
-
-    def _reserves(self, plan: JobPlan) -> bool:
-        """Return whether a plan's starts need their capacity kept, because they wait for pods or name their nodes."""
-        if self.planner.leaving or self.planner.starting or plan.guesses.pinned:
-            return True
-        listed = self._store.listed
-        for row, change in plan.changes.items():
-            if change.stops or change.limits is not None or len(change.placement.rows) > listed[row].row.pods:
-                return True
-        return False
 
     def _carry_out(self, job: Job, change: Change, reserves: bool, is_pinned: bool = False) -> None:
         self._starts.cancel(job)
@@ -258,7 +248,7 @@ class JobLevel:
             self._most_jobs = 0
             self._starts.repeated_stalls = 0
         self._most_jobs = max(self._most_jobs, jobs)
-        if self._plan_count > _MAX_PLANS + 4 * self._most_jobs + self._starts.repeated_stalls:
+        if self._plan_count > MAX_PLANS + 4 * self._most_jobs + self._starts.repeated_stalls:
             raise PluginError(
                 f"the run makes no progress at {self._kernel.now / SECOND:,.3f} s: "
                 f"{' and '.join(policy.name for policy in self.planner.policies)} made {self._plan_count:,} plans",

@@ -13,7 +13,7 @@ from ksched.framework.jobs.held_back import HeldBackPods
 from ksched.framework.jobs.planner import Planner
 from ksched.framework.jobs.store import Job
 from ksched.framework.queue.entries import Listing
-from ksched.tables import NODE, PodView
+from ksched.tables import PodView
 from ksched.tables.arrays import IntArray
 from ksched.tables.pod_store import ListedPods
 
@@ -42,13 +42,11 @@ class JobReports:
         """Attempts of pods that are outside the scheduling queue, by uid."""
         self._order: tuple[array[int], IntArray] | None = None
         """The ids of the jobs in the latest plan, and the order that it gave their rows."""
-        self._had_holds = False
+        self._follows_ranks = False
         self.version = 0
         """Changes with the pods that wait."""
         self._listed: tuple[object, Listing | None] = (None, None)
         self._held_back = HeldBackPods(planner.store, self.attempts)
-        self._feasible: dict[tuple[int, ...], tuple[int, int]] = {}
-        """The version of the nodes at which pods of these shapes were found to fit in an empty cluster."""
         self._state = state
         self._kernel = state.kernel
         self._planner = planner
@@ -61,6 +59,7 @@ class JobReports:
 
     def keep_order(self, plan: JobPlan, jobs: JobTable) -> None:
         """Take the order in which ``cycle.queue`` lists waiting jobs from a plan."""
+        self._follows_ranks = plan.follows_ranks
         self._order = None if plan.given_order is None else (jobs.columns.ids[:], plan.given_order)
         self.version += 1
 
@@ -69,21 +68,8 @@ class JobReports:
         self.keep_order(plan, jobs)
         if not self.reports_waits:
             return
-        if plan.has_holds or self._had_holds:
-            rows = ((plan.sizes < jobs.pods) & (jobs.columns.read("reported") != plan.reasons)).nonzero()[0].tolist()
-        else:  # the other jobs waited for their turn in the last plan too
-            rows = [*plan.changes]
-            for job in jobs.changed_jobs:
-                if job.row.reported and job.row.size < job.row.pods and job.row.is_listed:
-                    rows.append(jobs.columns.position(job.row))
-            rows.sort()
-        self._had_holds = plan.has_holds
-        for row in rows:
-            job = jobs.record(row)
-            size = plan.size_of(row)
-            code = plan.reasons.item(row) if plan.has_holds else 0
-            if size < job.row.pods and job.row.reported != code:
-                self._report_wait(job, code, size)
+        for row, code in self._planner.newly_waiting(plan):
+            self._report_wait(jobs.record(row), code, plan.size_of(row))
 
     def report_arrivals(self, jobs: Iterable[Job]) -> None:
         """Report new jobs that wait without a plan."""
@@ -96,7 +82,7 @@ class JobReports:
         if job.row.is_listed:
             self._planner.store.columns.update(job.row, "reported")
         if pods := job.held_back()[len(job.start.nodes) if job.start else 0 :]:
-            plugin, reason = self._planner.reasons.values[code - 1] if code else self._default_reason(job)
+            plugin, reason = self._planner.reason_to_wait(code, job.shapes, job.min_size)
             self.emit(job, "wait", size, plugin, reason, pods)
             if self.as_attempts or self._state.cluster.shows_waiting:
                 for pod in pods:
@@ -126,22 +112,10 @@ class JobReports:
         """List the pods of waiting jobs for ``cycle.queue``, in the order of the latest plan; None without any."""
         version = (self.version, self._state.progress.version, listed)
         if self._listed[0] != version:
-            self._listed = (version, self._held_back.listing(listed, self._order))
+            store = self._planner.store
+            order = (store.columns.ids, store.standing_order()) if self._follows_ranks else self._order
+            self._listed = (version, self._held_back.listing(listed, order))
         return self._listed[1]
-
-    def _default_reason(self, job: Job) -> tuple[str, str]:
-        capacity = self._planner.capacity
-        plugin = self._planner.policies[-1].name
-        shapes = job.shapes[: job.min_size]
-        if len(shapes) < job.min_size:
-            return plugin, f"{len(shapes)} of the {job.min_size} pods that start together exist"
-        key = tuple(shapes)
-        version = (capacity.table.structure, capacity.table.logs[NODE].position)
-        if self._feasible.get(key) != version:
-            if len(capacity.fit(shapes, empty := capacity.free(empty=True), vacated=True)) < len(shapes):
-                return plugin, f"even in an empty cluster, {capacity.shortage(shapes, empty)}"
-            self._feasible[key] = version
-        return plugin, "waiting for free capacity or for its turn"
 
     def _mark(self, pod: PodView, status: Status, *, is_held: bool) -> None:
         state = self._state

@@ -7,7 +7,6 @@ from enum import IntEnum
 
 from ksched.cluster.priorities import PLAN_JOBS
 from ksched.cluster.scheduler.job_reports import JobReports
-from ksched.cluster.scheduler.plan_promise import PlanPromise
 from ksched.framework.jobs.store import Job
 from ksched.sim.kernel import Kernel, Timer
 
@@ -31,15 +30,13 @@ class PlanTrigger:
 
     def __init__(self, kernel: Kernel, reports: JobReports, step: Callable[[], None]) -> None:
         self._due = NOTHING
-        self._promise: PlanPromise | None = None
-        """What the policies promised in the last plan, for as long as it holds."""
         self._arrived: dict[Job, None] = {}
         """The jobs that have arrived without a plan, and have yet to be reported as waiting."""
         self._timer: Timer | None = None
         self._is_scheduled = False
         self._kernel = kernel
         self._reports = reports
-        self._step = step
+        self.step = step
 
     @property
     def due(self) -> Due:
@@ -61,7 +58,6 @@ class PlanTrigger:
     def replan(self) -> None:
         """Ask for a new plan at this instant."""
         self._due = PLAN
-        self._promise = None
         self.check_capacity()
 
     def check_capacity(self) -> None:
@@ -71,31 +67,16 @@ class PlanTrigger:
         self._reports.version += 1
         self.resume()
 
-    def job_arrived(self, job: Job, priority: int) -> None:
-        """Ask for as little as the promise allows, after a pod of this priority has joined a job."""
-        promise = self._promise
-        if promise is not None and priority == job.template.priority and promise.only_waits(job):
-            self._arrived[job] = None
-            self.require(STEP)
-            self.resume()
-        elif promise is not None and promise.covers(job):
-            self._arrived[job] = None
-            self.check_capacity()
-        else:
-            self.replan()
-
-    def capacity_freed(self) -> None:
-        """Ask for as little as the promise allows, after a change that can only let waiting jobs fit."""
-        if self._promise is not None and self._promise.only_starts:
-            self.check_capacity()
-        else:
-            self.replan()
+    def job_arrived(self, job: Job) -> None:
+        """Ask for a step after a pod has joined a new job."""
+        self._arrived[job] = None
+        self.check_capacity()
 
     def resume(self) -> None:
         """Schedule the next step, if one is due."""
         if self._due and not self._is_scheduled:
             self._is_scheduled = True
-            self._kernel.call_at(self._kernel.now, self._step, priority=PLAN_JOBS)
+            self._kernel.call_at(self._kernel.now, self.step, priority=PLAN_JOBS)
 
     def wake_at(self, time: int | None) -> None:
         """Replace the policies' timer. It fires just before the step of its instant."""
@@ -107,11 +88,6 @@ class PlanTrigger:
 
     # -- during a step --------------------------------------------------------------------------------------
 
-    def settle_check(self) -> None:
-        """Decide whether the check that is due needs a plan. The job store must be current."""
-        if self._promise is None or self._promise.may_start():
-            self._due = PLAN
-
     def rest(self) -> None:
         """Note that the last plan has been carried out as far as possible."""
         self._due = NOTHING
@@ -120,10 +96,9 @@ class PlanTrigger:
         """Note that the policies are about to see all changes so far."""
         self._due = STEP
 
-    def end_plan(self, promise: PlanPromise | None) -> None:
+    def end_plan(self) -> None:
         """Note a complete plan, which has reported the jobs that wait."""
         self._arrived.clear()
-        self._promise = promise
 
     def report_arrivals(self) -> None:
         """Report the new jobs as waiting, unless a plan is due that may start them."""

@@ -169,7 +169,7 @@ class SignalFeed(Signals):
         for scheduler in self._schedulers:
             for node in scheduler.cache.table.nodes[:1]:
                 scheduler.events.moved(NODE_OTHER_UPDATE, node, node)
-            if scheduler.jobs is not None and scheduler.jobs.planner.store.listed:
+            if scheduler.jobs is not None and scheduler.jobs.planner.store.rows:
                 scheduler.jobs.trigger.replan()
 
 

@@ -27,6 +27,7 @@ from ksched.objects.wellknown import JOB_ANNOTATION, MODEL, WORKLOAD_ANNOTATION
 from ksched.runs.feature import Feature
 from ksched.runs.jobs.interruptions import Interruption
 from ksched.runs.jobs.ledger import Attempt, JobLedger, Replica
+from ksched.runs.recording.pod_log import FinalPods
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.workloads import WorkloadClient
 from ksched.sim.delays import Duration
@@ -193,6 +194,10 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
     def _resubmits(self, policy: PluginRecord) -> bool:
         """Return whether the replay itself brings back the pods that a policy stops."""
         return bool(self.setup.options.on_preemption or self.options or policy.saves_work)
+
+    def fill(self, pods: FinalPods) -> None:
+        if pods.job_events is not None:
+            self._batches = pods.job_events.cast(_SCHEMA).to_batches()
 
     def _flush(self) -> None:
         if self._rows:

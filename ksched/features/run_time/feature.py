@@ -9,6 +9,7 @@ from math import prod
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
@@ -38,6 +39,8 @@ from ksched.objects.scaling import WORKER_OF
 from ksched.objects.wellknown import SPEED_ANNOTATION, SPEED_COLUMN_LABEL
 from ksched.runs.feature import Feature, Setup
 from ksched.runs.jobs.least_times import fastest_table, least_makespan_s
+from ksched.runs.recording.columns import NEVER
+from ksched.runs.recording.pod_log import FinalPods
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.source import Source
 from ksched.sim.kernel import SECOND
@@ -167,6 +170,9 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         self._log = RunTimeLog(self._work)
         self._has_usage = cluster.processes.usage is not None
 
+    def fill(self, pods: FinalPods) -> None:
+        self._log.fill(pods)
+
     def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
         if self._repeated is not None and self._repeated.node is not None:
             return [self._repeated.warning(self.setup.trace(), "factors" if self.options.factors else "model")]
@@ -286,7 +292,7 @@ class RunTimeLog:
     """A row for each time that a pod ran, in order of its end."""
 
     def __init__(self, work: Work) -> None:
-        self._columns: dict[str, list[int | float | str]] = {name: [] for name in _KINDS}
+        self._columns: dict[str, Any] = {name: [] for name in _KINDS}
         work.on_stop.append(self._ran)
 
     def _ran(self, ran: Ran) -> None:
@@ -305,6 +311,23 @@ class RunTimeLog:
         )
         for column, value in zip(self._columns.values(), row, strict=True):
             column.append(value)
+
+    def fill(self, pods: FinalPods) -> None:
+        """Add the pods of the table loop, each of which had one speed."""
+        assert pods.speeds is not None
+        ran = np.flatnonzero(pods.node != NEVER)
+        work_s = pods.run_ns[ran] / SECOND
+        columns = (
+            pods.started_ns[ran] // 1000,
+            pods.ended_ns[ran] // 1000,
+            pods.keys.take(ran),
+            pods.workloads.take(ran),
+            pa.array(pods.node_names).take(pods.node[ran]),
+            (pods.ended_ns[ran] - pods.started_ns[ran]) / SECOND,
+            work_s / pods.speeds[ran],
+            work_s,
+        )
+        self._columns = dict(zip(_KINDS, columns, strict=True))
 
     def is_without_effect(self) -> bool:
         """Return whether pods ran, and all of them at their nominal speed."""

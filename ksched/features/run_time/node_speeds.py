@@ -92,6 +92,7 @@ class ExpectedRunTimes:
 
     def __init__(self, of_trace: TraceSpeeds | None, models: Sequence[RunTimeModel], *, has_lockstep: bool) -> None:
         self.has_lockstep = has_lockstep
+        self.depends_only_on_node = not models and of_trace is not None and of_trace.matrix is None
         self._of_trace = of_trace
         self._models = models
         self._answers: Memo[tuple[str, int, int], _Answers] = Memo()

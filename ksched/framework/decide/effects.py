@@ -55,6 +55,10 @@ class EffectCounter:
         """Return whether a pod's decisions are counted."""
         return (pod.first_tie_break or first_tie_break(self._seed, pod)) < self._limit
 
+    def are_sampled(self, first_tie_breaks: AnyArray) -> BoolArray:
+        """Answer :meth:`samples` for the pods with these tie-breaks."""
+        return np.asarray(first_tie_breaks < np.uint64(self._limit))
+
     def count(self, choice: Placed | Rejected) -> None:
         """Count a decision about a sampled pod, unless a filter or extender has ended it with an error."""
         evaluation = choice.evaluation

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
@@ -102,6 +102,13 @@ def node_limit(pod: PodView) -> int:
     return max(int(written), 1) if written.isdecimal() else 1
 
 
+def needs_other_filters(pod: PodView) -> bool:
+    """Return whether a pod has host ports, volumes, claims or rules about other pods."""
+    info = pod.info
+    has_rules = info.pod_affinity or info.spec.topology_spread_constraints
+    return bool(has_rules or pod.host_ports or info.volumes or info.spec.resource_claims)
+
+
 def devices_by_node(pods: Placement) -> DeviceChoices:
     """List the devices of the pods that have some, by their node's row."""
     choices: DeviceChoices = {}
@@ -115,7 +122,11 @@ class CapacityModel:
     """Fits pods by *shape*: a number that pods with equal requests and node constraints share."""
 
     def __init__(self, table: NodeTable, profile: Profile) -> None:
-        self.table = table
+        self._table = table
+        self.show_pods: Callable[[], None] | None = None
+        """Set by a replay that puts pods into the node table only when somebody reads it."""
+        self.covers_filters = True
+        """Whether no filter can reject a pod on a node that has the capacity for it."""
         self.resources: tuple[str, ...] = (PODS,)
         self.requests: Int64Array = np.zeros((16, 1), dtype=np.int64)
         """By shape, int64[shapes, resources]."""
@@ -142,6 +153,13 @@ class CapacityModel:
         self.required_labels: dict[str, Labels] = {}
         """The labels that a job policy requires of a pod's node, by uid."""
 
+    @property
+    def table(self) -> NodeTable:
+        """The scheduler's node table."""
+        if self.show_pods is not None:
+            self.show_pods()
+        return self._table
+
     def shape_of(self, pod: PodView, *, with_labels: bool = True) -> int:
         """Return a pod's shape, by default ``with_labels`` that a job policy requires of its node."""
         labels = self.required_labels.get(pod.uid, ()) if with_labels else ()
@@ -160,7 +178,9 @@ class CapacityModel:
         requests = {PODS: 1}
         for name, amount in pod.requests.items():
             group = name.partition("/")[0]
-            if amount and self._ignored.isdisjoint((name, group)) and not nodes.served(name):
+            if nodes.served(name):
+                self.covers_filters = False
+            elif amount and self._ignored.isdisjoint((name, group)):
                 requests[name] = amount
         if pod.gpu is not None and pod.info.has_claimed_gpus:
             # Claims hold the devices, so a plan counts only their sum.
@@ -181,6 +201,8 @@ class CapacityModel:
         key = pod.info.template or pod.info, limit
         if key not in self._templates:
             spec = pod.info.spec
+            if needs_other_filters(pod):
+                self.covers_filters = False
             selection = repr((spec.node_selector, spec.affinity and spec.affinity.node_affinity, spec.tolerations))
             self._templates[key] = selection, pod
         return self._templates[key]
@@ -276,7 +298,7 @@ class CapacityModel:
 
     def eligible(self, shape: int) -> BoolArray:
         """Return the nodes whose labels and taints admit a shape, bool[nodes]."""
-        table = self.table
+        table = self._table
         key = self._constraints[shape]
         log = table.logs[NODE]
         known = self._eligible.get(key)

@@ -64,12 +64,12 @@ class ConfirmedStarts:
         Raises:
             ForgottenStart: It would begin now, and the run can be repeated.
         """
-        if not self._policies:
+        if not self._policies or (plan.knows_nodes and not self._changes):  # such starts are not dropped
             return False
         if self._changes:
             self._forget_reconsidered(plan)
         for row, change in plan.changes.items():
-            job = self._store.listed[row]
+            job = self._store.rows[row].job
             if not change.placement.rows:
                 self._changes.pop(job, None)
             elif not job.nodes and change.policy.name in self._policies:
@@ -88,7 +88,7 @@ class ConfirmedStarts:
             row = self._store.columns.position(job.row)
             if row in plan.changes:
                 continue
-            if row in plan.refused or (plan.given_order is not None and row in plan.given_order):
+            if row in plan.refused or plan.follows_ranks or (plan.given_order is not None and row in plan.given_order):
                 del self._changes[job]
 
     def _stays_idle(self, plan: JobPlan) -> bool:

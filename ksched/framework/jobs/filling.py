@@ -2,19 +2,27 @@
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterator, Mapping
 from itertools import chain, islice
+from operator import attrgetter
 
 import numpy as np
 
-from ksched.framework.jobs.columns import NEVER
+from ksched.framework.jobs.columns import NEVER, Row
 from ksched.framework.jobs.fitting import NO_CAPACITY, fit_job, is_place_free
 from ksched.framework.jobs.plan_state import NO_ROWS, PlanState
+from ksched.framework.jobs.room import Kind
 from ksched.tables.arrays import BoolArray, IntArray
+
+_FEW_JOBS = 256
+"""Up to so many jobs, a loop finds those that may start faster than NumPy."""
+_ANY_WORK: Mapping[Kind, float] = {}
+_WAITS = attrgetter("waits")
 
 
 def fill_in_turns(plan: PlanState, rows: IntArray, preempt: bool, head_of_line: bool, count: int | None) -> list[int]:
-    """Start jobs of which one that does not fit may block others or displace them, and return their rows."""
+    """Start jobs of which one that does not fit may displace others, and return their rows."""
     started: dict[int, None] = {}
     plan.preempted = []
     _take_turns(plan, rows, preempt, head_of_line, count, started)
@@ -25,35 +33,92 @@ def fill_in_turns(plan: PlanState, rows: IntArray, preempt: bool, head_of_line: 
     return [row for row in started if plan.size_of(row)]
 
 
-def fill_free_capacity(plan: PlanState, rows: IntArray, count: int | None) -> list[int]:
-    """Start jobs without preemption, and return their rows. Capacity only decreases, so no job is tried twice."""
+def fill_free_capacity(plan: PlanState, head_of_line: bool, count: int | None) -> list[int]:
+    """Start jobs in the plan's order without preemption, and return their rows. No job is tried twice."""
+    ids = plan.jobs.columns.ids
+    changes = plan.changes
     room = plan.planner.room
-    shapes = plan.jobs.columns.read("shape")
-    if plan.changes or plan.has_holds or plan.planner.store.stalled:
+    started: list[int] = []
+    too_large: set[tuple[int, int]] = set()
+    for job in waiting_jobs(plan) if head_of_line else fitting_jobs(plan, _ANY_WORK):
+        if len(started) == count:
+            break
+        row = bisect_left(ids, job.id)
+        kind = job.kind
+        if plan.knows_nodes and kind is not None and job.is_regular:
+            if row in changes:
+                continue
+            has_started = plan.start_first_fit(row, kind)
+        elif row in changes and plan.size_of(row) >= job.pods:
+            continue
+        else:
+            has_started = _try_to_start(plan, row, job, too_large)
+        if has_started:
+            started.append(row)
+            is_full = plan.knows_nodes and not room.fitting & room.wanted
+            if is_full and not head_of_line:
+                break
+        elif head_of_line and not plan.size_of(row):
+            plan.blocked = row
+            break
+    return started
+
+
+def _try_to_start(plan: PlanState, row: int, job: Row, too_large: set[tuple[int, int]]) -> bool:
+    """Fit a job, unless its kind does not fit, or an equal one has found no capacity."""
+    is_like_others = not (plan.has_domains or plan.assigned or plan.size_of(row))
+    lacks_room = job.kind is not None and not plan.planner.room.fitting & job.kind.bit
+    if is_like_others and (lacks_room or (job.shape, job.min_size) in too_large):
         plan.guesses.rely()
-        needed = np.where(plan.waiting, plan.needed(slice(None)), NEVER)
-    else:
-        needed = plan.jobs.columns.read("threshold")
-    fits = room.totals(shapes, exact=False) >= needed
-    if not len(fits) or not fits.item(fits.argmax()):
-        return []
-    rows = rows[fits[rows]]
-    if len(rows) > 1 and count != 1:
-        # Skipping a job after a start relies on a guess. That must not depend on which shapes happen to be counted.
-        rows = rows[room.totals(shapes[rows]) >= needed[rows]]
-    started: dict[int, None] = {}
-    while len(rows) and len(started) != count:
-        row = rows.item(0)
-        rows = rows[1:]
-        least = needed.item(row)
-        if least and room.total(shapes.item(row)) < least:
-            plan.guesses.rely()
-            rows = rows[room.totals(shapes[rows], exact=False) >= needed[rows]]
-        elif fit_job(plan, row) is None:
-            started[row] = None
-        elif len(rows):
-            rows = rows[plan.may_fit_on_nodes(rows)]
-    return list(started)
+        return False
+    problem = fit_job(plan, row)
+    if problem == NO_CAPACITY and is_like_others:
+        too_large.add((job.shape, job.min_size))
+    return problem is None
+
+
+def waiting_jobs(plan: PlanState) -> Iterator[Row]:
+    """Iterate over the waiting jobs in the plan's order. Some may have been started by the plan already."""
+    store = plan.planner.store
+    if plan.has_standing_order():
+        return store.queue.in_order()
+    rows = plan.order
+    if len(rows) <= _FEW_JOBS and not plan.has_exceptions:
+        return filter(_WAITS, map(store.rows.__getitem__, rows.tolist()))
+    return map(store.rows.__getitem__, rows[_turns(plan, rows, 0, True)].data)
+
+
+def fitting_jobs(plan: PlanState, most_work_s: Mapping[Kind, float]) -> Iterator[Row]:
+    """Iterate over those of them whose kinds fit at their turns. See :meth:`JobQueue.fitting` for the argument."""
+    if plan.changes:
+        plan.rely()
+    if plan.given_order is None and plan.has_standing_order():
+        return plan.planner.store.queue.fitting(most_work_s, plan.rely)
+    return _fitting_in_order(plan, plan.order, most_work_s)
+
+
+def _fitting_in_order(plan: PlanState, rows: IntArray, most_work_s: Mapping[Kind, float]) -> Iterator[Row]:
+    room = plan.planner.room
+    jobs = plan.planner.store.rows
+    has_exceptions = plan.has_exceptions
+    if has_exceptions or len(rows) > _FEW_JOBS:
+        read = plan.jobs.columns.read
+        needed = np.where(plan.waiting, plan.needed(slice(None)), NEVER) if has_exceptions else read("threshold")
+        rows = rows[(room.totals(read("shape"), exact=False) >= needed)[rows]]
+    at_first = room.fitting
+    for row in rows.tolist():
+        job = jobs[row]
+        kind = job.kind
+        if kind is None:
+            if has_exceptions:  # the plan has stopped it
+                yield job
+        elif room.fitting & kind.bit:
+            if kind not in most_work_s or job.work_s <= most_work_s[kind]:
+                yield job
+        elif at_first & kind.bit:
+            plan.rely()
+            if not (has_exceptions or room.fitting & room.wanted):
+                return
 
 
 def _take_turns(
@@ -148,7 +213,7 @@ def _reprieve(plan: PlanState, victim: int) -> bool:
     job = plan.jobs.record(victim)
     if change is None or not change.stops or job.row.size < job.min_size:
         return False
-    present = plan.planner.store.placement(job)
+    present = plan.planner.store.placement(job.row)
     if not is_place_free(plan, victim, present):
         return False
     plan.planner.room.add(change.placement)
@@ -161,7 +226,7 @@ def _reprieve(plan: PlanState, victim: int) -> bool:
 def outranked(plan: PlanState, row: int) -> IntArray:
     """Return the running jobs that a job may preempt by pod priority, if the profile has DefaultPreemption."""
     jobs = plan.jobs
-    if not plan.planner.preempts_by_priority or not jobs.record(row).row.preempts:
+    if not plan.preempts_by_priority or not jobs.record(row).row.preempts:
         return NO_ROWS
     rows = ((jobs.priority < jobs.priority[row]) & jobs.running).nonzero()[0][::-1]
     rows = rows[jobs.columns.read("preemptible")[rows]]

@@ -45,6 +45,14 @@ def fit_job(
 
     The arguments are those of ``JobPlan.start``. If ``among`` ``is_assigned``, it replaces the topology policy.
     """
+    if plan.knows_nodes and _is_regular_start(plan, row, size):
+        kind = plan.planner.store.rows[row].kind
+        assert kind is not None
+        first_limits = None if among is None else _node_limits(plan, np.asarray(among), kind.pods)
+        if plan.start_first_fit(row, kind, first_limits):
+            return None
+        if not len(victims):
+            return NO_CAPACITY
     job = plan.jobs.record(row)
     planned = plan.size_of(row)
     assigned = plan.assigned.get(row)
@@ -79,6 +87,11 @@ def fit_job(
     return _fit_by_search(plan, job, _Request(row, least, most, victims, limits, devices, is_assigned))
 
 
+def _is_regular_start(plan: PlanState, row: int, size: int | None) -> bool:
+    job = plan.planner.store.rows[row]
+    return job.kind is not None and job.is_regular and size in (None, job.pods) and row not in plan.changes
+
+
 def _fit_waiting(plan: PlanState, job: Job, row: int, least: int, most: int, victims: IntArray) -> str | None:
     """Plan the common case: a job that has no pod on a node, and may use any."""
     shapes = job.shapes_at(most)
@@ -105,7 +118,7 @@ def _fit_by_search(plan: PlanState, job: Job, request: _Request) -> str | None:
         return "it is not preemptible"
     kept = NOWHERE
     if stays and job.row.size:
-        kept = plan.planner.store.placement(job)
+        kept = plan.planner.store.placement(job.row)
     chosen_fit = None
     if plan.has_domains and not request.is_assigned:
         chosen_fit = plan.planner.chosen_fit(job, request.least - len(kept.rows), kept.rows)
@@ -157,14 +170,14 @@ def keep_in_place(plan: PlanState, row: int) -> None:
     """Undo the planned stop of a job, unless the plan has given its capacity to another."""
     if row not in plan.changes or not plan.changes[row].stops:
         return
-    present = plan.planner.store.placement(plan.jobs.record(row))
+    present = plan.planner.store.placement(plan.planner.store.rows[row])
     if is_place_free(plan, row, present):
         undo_change(plan, row)
 
 
 def undo_change(plan: PlanState, row: int) -> None:
     """Return a job to its present nodes."""
-    present = plan.planner.store.placement(plan.jobs.record(row))
+    present = plan.planner.store.placement(plan.planner.store.rows[row])
     plan.apply(row, Change(present, False, plan.policy), present.devices)
     del plan.changes[row]
 
@@ -187,7 +200,7 @@ def _search(
     vacated = room.vacated
     if not stays:
         room.vacated = vacated.copy()
-        room.vacate(planner.store.placement(job).rows)
+        room.vacate(planner.store.placement(job.row).rows)
     result = planner.place(job, search, limits, _stopped(plan, request.row, stays), lambda: _victims(plan, request))
     room.vacated = vacated
     room.add(kept)
@@ -216,8 +229,8 @@ def _victims(plan: PlanState, request: _Request) -> Iterator[Victim]:
     changes = plan.changes
     store = plan.planner.store
     for row in request.victims.tolist():
-        pods = changes[row].placement if row in changes else store.placement(store.listed[row])
-        if pods.rows and row != request.row and not store.listed[row].is_protected:
+        pods = changes[row].placement if row in changes else store.placement(store.rows[row])
+        if pods.rows and row != request.row and not store.rows[row].job.is_protected:
             yield row, pods
 
 
@@ -228,7 +241,7 @@ def _can_stay(plan: PlanState, job: Job, request: _Request) -> bool:
         return True
     if not size <= request.most <= max(size, job.row.pods):
         return False
-    present = plan.planner.store.placement(job)
+    present = plan.planner.store.placement(job.row)
     if request.limits is not None and -1 in present.rows:
         return False
     return _is_within(plan, request.row, request.limits) and is_place_free(plan, request.row, present)
@@ -253,10 +266,7 @@ def _pods_per_node(plan: PlanState, nodes: list[int]) -> Int64Array:
 
 def _has_choice(plan: PlanState, shapes: list[int], unplanned: int) -> bool:
     """Return whether it can matter to other jobs where pods land. So many of them have yet to take their room."""
-    capacity = plan.capacity
-    if capacity.table.n == 1 and not capacity.shares_gpus:
-        return False
-    if len(capacity.examples) == 1 and not (plan.has_domains or capacity.apart):
+    if plan.planner.has_equivalent_nodes:
         return False
     return shapes.count(shapes[0]) < len(shapes) or plan.planner.room.total(shapes[0]) > unplanned
 
@@ -266,6 +276,6 @@ def _is_within(plan: PlanState, row: int, limits: Int64Array | None) -> bool:
 
 
 def _node_limits(plan: PlanState, among: AnyArray, size: int) -> Int64Array:
-    if among.shape != (plan.capacity.table.n,) or among.dtype.kind not in "biu":
+    if among.shape != (len(plan.planner.room.states),) or among.dtype.kind not in "biu":
         raise ValueError(f"among needs a bool or a count for each node, got {among.dtype}{list(among.shape)}")
     return (among * size if among.dtype.kind == "b" else among).astype(np.int64)

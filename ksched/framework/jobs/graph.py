@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from array import array
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
@@ -36,9 +36,9 @@ class GraphStore:
         by_id: The number of the job of each row of the job table, by the row's ID.
     """
 
-    def __init__(self, capacity: CapacityModel, jobs_by_pod: Mapping[str, Job]) -> None:
+    def __init__(self, capacity: CapacityModel, known_jobs: Callable[[], Iterable[Job]]) -> None:
         self.capacity = capacity
-        self._jobs_by_pod = jobs_by_pod
+        self._known_jobs = known_jobs
         self.is_active = False
         self.version = 0
         self.dependency_count = 0
@@ -59,7 +59,7 @@ class GraphStore:
         """Enter the jobs that have rows already. Later ones are entered as they get theirs."""
         if not self.is_active:
             self.is_active = True
-            for job in dict.fromkeys(self._jobs_by_pod.values()):
+            for job in self._known_jobs():
                 self.enter(job)
 
     def enter(self, job: Job) -> None:

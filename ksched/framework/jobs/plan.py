@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from math import ceil, isfinite
 
 import numpy as np
@@ -12,12 +12,15 @@ from ksched.common.warning_record import WarningRecord
 from ksched.errors import PluginError
 from ksched.framework.diagnostics.plugin_values import Scalar
 from ksched.framework.jobs.capacity import NOWHERE, DeviceChoices
+from ksched.framework.jobs.columns import Row
 from ksched.framework.jobs.filling import fill_free_capacity, fill_in_turns, outranked
 from ksched.framework.jobs.fitting import NO_CAPACITY, fit_job, keep_in_place
 from ksched.framework.jobs.moves import move_jobs
 from ksched.framework.jobs.plan_state import NO_ROWS, Change, PlanState
 from ksched.tables.arrays import FloatArray, IntArray
 from ksched.units import SECOND
+
+_INTP = np.dtype(np.intp)
 
 
 class JobPlan(PlanState):
@@ -42,16 +45,33 @@ class JobPlan(PlanState):
             head_of_line: Stop at the first job that does not fit.
             count: Stop after this many starts.
         """
+        self.given_order = self._rows(order)
+        return self.fill_in_order(preempt, head_of_line, count)
+
+    def fill_in_order(self, preempt: bool = False, head_of_line: bool = False, count: int | None = None) -> list[int]:
+        """Call :meth:`fill` with the present :attr:`order`, which costs less if no policy has given one."""
         planner = self.planner
-        rows = order if order is self.given_order else self._rows(order)
-        self.given_order = rows
         if planner.backfills:
             head_of_line = True
             if not preempt and self.policy is not planner.policies[-1] and planner.defers_starts:
                 return []
-        if head_of_line or preempt or planner.preempts_by_priority:
-            return fill_in_turns(self, rows, preempt, head_of_line, count)
-        return fill_free_capacity(self, rows, count)
+        if preempt or planner.store.preempts_by_priority:
+            return fill_in_turns(self, self.order, preempt, head_of_line, count)
+        room = self._room
+        if not (head_of_line or self.changes or room.fitting & room.wanted):
+            return []
+        return fill_free_capacity(self, head_of_line, count)
+
+    def follow_ranks(self, rank: Callable[[Row], float]) -> bool:
+        """Order the jobs by priority, a rank that stays the same while they wait, and submission.
+
+        Return False if this plan needs an order from :meth:`fill` instead.
+        """
+        queue = self.planner.store.queue
+        if queue.rank is None:
+            queue.rank_by(rank)
+        self.follows_ranks = self.has_standing_order()
+        return self.follows_ranks
 
     def outranked(self, row: int) -> IntArray:
         """Return the running jobs that a job may preempt by pod priority, if the profile has DefaultPreemption."""
@@ -147,7 +167,8 @@ class JobPlan(PlanState):
     def hold(self, rows: npt.ArrayLike, reason: str, sizes: npt.ArrayLike = 0) -> None:
         """Keep jobs from starting, or from growing beyond ``sizes``. They block no queue and cause no scale-up."""
         rows = self._rows(rows)
-        self.has_holds = True
+        self.has_holds = self.has_exceptions = True
+        self.knows_nodes = False
         allowed = np.where(np.asarray(sizes) < self.jobs.min_size[rows], 0, sizes)
         self.size_limits[rows] = np.minimum(self.size_limits[rows], np.maximum(allowed, self.sizes[rows]))
         self.reasons[rows[allowed == 0]] = self.planner.reasons.id((self.policy.name, reason)) + 1
@@ -161,8 +182,9 @@ class JobPlan(PlanState):
             row: The job.
             labels: Pairs of key and value by the uid of the pod. They replace earlier ones.
         """
+        self.knows_nodes = False
         by_pod = {uid: tuple(sorted(set(pairs))) for uid, pairs in labels.items()}
-        self.planner.store.require_labels(self.jobs.record(row), by_pod, self._now)
+        self.planner.store.require_labels(self.jobs.record(row), by_pod, self.now_ns)
         vars(self.jobs).pop("shape", None)  # the column is gathered again on its next use
 
     def assign_nodes(self, row: int, nodes: Sequence[int]) -> None:
@@ -174,6 +196,7 @@ class JobPlan(PlanState):
             row: The job.
             nodes: A node row for each pod, including the running ones; none while the choice is pending.
         """
+        self.knows_nodes = False
         self.assigned[row] = nodes
 
     # -- time and state -------------------------------------------------------------------------------------
@@ -181,7 +204,7 @@ class JobPlan(PlanState):
     def wake_at(self, time_s: float) -> None:
         """Ask for the next call at ``time_s`` at the latest. Infinite times and those not in the future are ignored."""
         if isfinite(time_s) and time_s > self.now_s:
-            time = max(ceil(time_s * 1e6 - 0.01) * 1000, self._now + 1000)
+            time = max(ceil(time_s * 1e6 - 0.01) * 1000, self.now_ns + 1000)
             self.wake_ns = time if self.wake_ns is None else min(time, self.wake_ns)
 
     def new_round(self, length_s: float) -> bool:
@@ -190,7 +213,7 @@ class JobPlan(PlanState):
             raise ValueError(f"a round lasts at least a millisecond, not {length_s} s")
         length = round(length_s * 1e6) * 1000
         key = (self.policy.name, length_s)
-        number = self._now // length
+        number = self.now_ns // length
         previous = self.planner.rounds.get(key)
         if number != previous:
             self.planner.rounds = self.planner.rounds | {key: number}  # the earlier ones may be restored
@@ -231,6 +254,9 @@ class JobPlan(PlanState):
         return node_rows
 
     def _rows(self, rows: npt.ArrayLike) -> IntArray:
+        is_argsort = type(rows) is np.ndarray and rows.dtype is _INTP and rows.ndim == 1
+        if is_argsort and (not len(rows) or rows.item(rows.argmin()) >= 0):  # type: ignore[arg-type, union-attr]
+            return rows  # type: ignore[return-value]
         array = rows if type(rows) is np.ndarray and rows.ndim else np.atleast_1d(rows)
         if not array.size:
             return NO_ROWS

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
-from functools import cache, cached_property
+from functools import cache
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
+from ksched.common.first_use import OnFirstUse
 from ksched.errors import PluginError
 from ksched.framework.diagnostics.mistakes import line_of
 from ksched.framework.jobs.capacity import DeviceChoices, Devices, OnDevices, Placement
 from ksched.framework.jobs.guesses import Guesses
 from ksched.framework.jobs.node_request import Fit, NodeChooser
+from ksched.framework.jobs.room import Kind
 from ksched.framework.jobs.table import JobTable
 from ksched.framework.jobs.timeline import Timeline
 from ksched.framework.plugin_record import PluginRecord
@@ -24,6 +26,8 @@ if TYPE_CHECKING:
     from ksched.framework.jobs.planner import Planner
 
 NO_ROWS: IntArray = np.empty(0, dtype=np.intp)
+_new_tuple = tuple.__new__
+"""Builds a named tuple without a call of Python code."""
 
 
 class Change(NamedTuple):
@@ -45,28 +49,31 @@ class Change(NamedTuple):
 class PlanState:
     """The present state with the ``changes`` of a plan, by row. An answer that rests on ``guesses`` tells them so."""
 
-    wake_ns: int | None = None
-    repeats = False
-    blocked_priority: int | None = None
-    """A policy's promise that new jobs of at most this priority would only wait, which saves the call for them."""
-    only_starts = 0
-    """The number of policies that promise to change nothing until a waiting job may fit."""
-    given_order: IntArray | None = None
-    blocked: int | None = None
-    """The row at which :meth:`fill` stopped because of head-of-line blocking."""
-    policy: Any = None
-    has_holds = False
-    has_spared = False
-    """Whether the migration of a job was declined as unsafe."""
-
     def __init__(self, planner: Planner, jobs: JobTable, now: int) -> None:
         self.now_s = now / SECOND
+        self.wake_ns: int | None = None
+        self.repeats = False
+        self.only_starts = 0
+        """The number of policies that promise to change nothing until a waiting job may fit."""
+        self.given_order: IntArray | None = None
+        self.blocked: int | None = None
+        """The row at which :meth:`fill` stopped because of head-of-line blocking."""
+        self.policy: Any = None
+        self.has_holds = False
+        self.has_exceptions = len(planner.store.stalled) > 0
+        """Whether jobs are held, stopped or stalled, so that others may start than those in the store's queue."""
+        self.follows_ranks = False
+        """Whether a queue policy has chosen the standing order with its own ranks."""
+        self.has_spared = False
+        """Whether the migration of a job was declined as unsafe."""
+        self._has_sizes = False
         self.planner = planner
         self.jobs = jobs
         self.capacity = planner.capacity
         self.has_domains = planner.has_domains
         self.changes: dict[int, Change] = {}
-        self.guesses = Guesses(self.changes)
+        self.knows_nodes = planner.knows_nodes
+        """Whether the starts so far have the very nodes that their pods will get, and the next one can too."""
         self.preempted: list[int] = []
         """The victims since the last ``fill`` began, in order."""
         self.refused: set[int] = set()
@@ -75,17 +82,28 @@ class PlanState:
         """The nodes given to ``assign_nodes``, by row."""
         self.memories: dict[Hashable, FloatArray] = {}
         self._room = planner.room
-        self._now = now
+        self.now_ns = now
 
-    @cached_property
+    @OnFirstUse
+    def guesses(self) -> Guesses:
+        """The starts whose nodes are only assumed."""
+        return Guesses(self.changes)
+
+    def rely(self) -> None:
+        """Note that the next decisions depend on where the starts so far will land."""
+        if not self.knows_nodes:
+            self.guesses.rely()
+
+    @OnFirstUse
     def sizes(self) -> Int64Array:
         """The planned size of each job. Change it only through the methods."""
+        self._has_sizes = True
         sizes = self.jobs.gather("size")
         for row, change in self.changes.items():
             sizes[row] = len(change.placement.rows)
         return sizes
 
-    @cached_property
+    @OnFirstUse
     def size_limits(self) -> Int64Array:
         """The most pods that each job may be given."""
         limits = self.jobs.gather("limit")
@@ -93,7 +111,7 @@ class PlanState:
             np.copyto(limits, self.jobs.size, where=self.jobs.stalled)
         return limits
 
-    @cached_property
+    @OnFirstUse
     def reasons(self) -> Int64Array:
         """The number of the reason with which each job is held, or 0."""
         return np.zeros(len(self.jobs), dtype=np.int64)
@@ -112,7 +130,7 @@ class PlanState:
     @property
     def preempts_by_priority(self) -> bool:
         """Whether pod priorities differ, and the profile lets higher ones preempt."""
-        return self.planner.preempts_by_priority
+        return self.planner.store.preempts_by_priority
 
     @property
     def is_tentative(self) -> bool:
@@ -122,13 +140,15 @@ class PlanState:
     def size_of(self, row: int) -> int:
         """Return one of the ``sizes``."""
         change = self.changes.get(row)
-        return self.jobs.record(row).row.size if change is None else len(change.placement.rows)
+        return self.planner.store.rows[row].size if change is None else len(change.placement.rows)
 
     @property
     def order(self) -> IntArray:
         """The order last given to :meth:`fill`; before that, by priority and submission."""
         if self.given_order is None:
-            if len(self.planner.store.priorities) == 1:
+            if self.follows_ranks:
+                self.given_order = self.planner.store.standing_order()
+            elif len(self.planner.store.priorities) == 1:
                 self.given_order = np.arange(len(self.jobs))
             else:
                 self.given_order = (-self.jobs.priority).argsort(kind="stable")
@@ -137,6 +157,13 @@ class PlanState:
     @order.setter
     def order(self, rows: IntArray) -> None:
         self.given_order = rows
+
+    def has_standing_order(self) -> bool:
+        """Return whether ``store.queue`` has the jobs that may start in the plan's order, and none may preempt."""
+        store = self.planner.store
+        if self.given_order is not None or self.has_exceptions:
+            return False
+        return not (store.queue.irregular or store.preempts_by_priority)
 
     @property
     def waiting(self) -> BoolArray:
@@ -154,7 +181,7 @@ class PlanState:
     def assumed_placement(self, row: int) -> Placement:
         """Return :meth:`placement` for bookkeeping, on which no decision relies."""
         change = self.changes.get(row)
-        return self.planner.store.placement(self.jobs.record(row)) if change is None else change.placement
+        return self.planner.store.placement(self.planner.store.rows[row]) if change is None else change.placement
 
     def nodes(self, row: int) -> IntArray:
         """Return the node row of each planned pod of a job. The profile's scores may place new pods elsewhere."""
@@ -177,7 +204,7 @@ class PlanState:
         if empty:
             return self.capacity.room(self.jobs.shape[row], self.capacity.free(empty=True), True)
         self.guesses.rely()
-        return self._room.counts(self.jobs.shape.item(row))
+        return self._room.counts(self.planner.store.rows[row].shape)
 
     def earliest_start(self, row: int) -> FloatArray:
         """Return when one more pod of a job could start on each node, float64[nodes]; infinite for never.
@@ -259,6 +286,8 @@ class PlanState:
 
     def apply(self, row: int, change: Change, kept_devices: Sequence[Devices] = ()) -> None:
         """Replace what is planned for a job. Its first pods go on running on the ``kept_devices``."""
+        self.knows_nodes = False
+        self.has_exceptions |= change.stops
         if self.guesses.relied_on:
             self.guesses.pin()
         if self.size_of(row):
@@ -270,10 +299,23 @@ class PlanState:
             placement = self._room.on_devices(change.placement, kept_devices, change.devices or {})
             change = change._replace(placement=placement)
         self._room.add(change.placement, -1)
-        if "sizes" in self.__dict__:  # otherwise they are computed on first use
+        if self._has_sizes:  # otherwise they are computed on first use
             self.sizes[row] = len(change.placement.rows)
         self.changes.pop(row, None)  # jobs start in the order of the last decisions about them
         self.changes[row] = change
+
+    def start_first_fit(self, row: int, kind: Kind, limits: Int64Array | None = None) -> bool:
+        """Start a regular job on the first nodes that hold it, if it fits. The plan has to know its nodes."""
+        room = self._room
+        nodes = room.first_fit(kind, limits)
+        if not nodes:
+            return False
+        room.shift(nodes, -kind.step)
+        placement = _new_tuple(Placement, (nodes, [kind.shape] * kind.pods))
+        self.changes[row] = _new_tuple(Change, (placement, False, self.policy, limits, "", None, None, None))
+        if self._has_sizes:
+            self.sizes[row] = kind.pods
+        return True
 
     def impossible(self, row: int, problem: str, hint: str | None = None) -> PluginError:
         """Build the error for a decision that cannot be carried out."""

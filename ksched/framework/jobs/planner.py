@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -19,7 +20,6 @@ from ksched.framework.jobs.node_limits import PlannedNodes
 from ksched.framework.jobs.node_request import Fit, NodeChooser, NodeRequest
 from ksched.framework.jobs.owners import Owners
 from ksched.framework.jobs.plan import JobPlan
-from ksched.framework.jobs.room import Room
 from ksched.framework.jobs.search import NodeSearch, Victim
 from ksched.framework.jobs.store import Job, JobStore
 from ksched.framework.jobs.table import JobTable
@@ -29,7 +29,7 @@ from ksched.framework.preempt.budgets import DisruptionBudgets
 from ksched.framework.protocols import JOB_STAGES
 from ksched.framework.status import Status
 from ksched.objects import PodDisruptionBudget
-from ksched.tables import NODE, USAGE, NodeView, PodView
+from ksched.tables import NODE, USAGE, NodeTable, NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int64Array, IntArray
 from ksched.tables.node_columns import Interner
 from ksched.units import SECOND
@@ -39,7 +39,17 @@ if TYPE_CHECKING:
 
 PATIENCE = 90 * SECOND
 """How long a start waits for stopped pods to terminate and to be replaced."""
+AWAITS_TURN = "waiting for free capacity or for its turn"
 _MAX_WARNINGS = 10
+_MODELLED_FILTERS = frozenset(
+    {"NodeUnschedulable", "TaintToleration", "NodeAffinity", "NodeResourcesFit", "OnePodPerNode", PlannedNodes.name}
+)
+"""Those whose verdicts :class:`CapacityModel` computes."""
+_IDLE_FILTERS = frozenset(
+    {"NodeName", "NodePorts", "PodTopologySpread", "InterPodAffinity", "DynamicResources", "NodeDeclaredFeatures"}
+    | {"VolumeRestrictions", "NodeVolumeLimits", "VolumeBinding", "VolumeZone", "Coscheduling"}
+)
+"""Those that accept a whole job whose pods do not ``needs_other_filters``."""
 
 
 class Leaving(NamedTuple):
@@ -48,6 +58,24 @@ class Leaving(NamedTuple):
     node: str
     shape: int
     expires: int
+
+
+class _LateNodeView(NodeView):
+    """The view of all nodes that job policies get. Each read first brings the node table up to date."""
+
+    __slots__ = ("_capacity",)
+
+    def __init__(self, capacity: CapacityModel) -> None:
+        self._capacity = capacity
+        super().__init__(capacity.table)
+
+    @property
+    def _table(self) -> NodeTable:
+        return self._capacity.table
+
+    @_table.setter
+    def _table(self, table: NodeTable) -> None:
+        pass
 
 
 class Planner:
@@ -61,11 +89,25 @@ class Planner:
         """Whether a policy hands out capacity. Otherwise each job that is not held goes to the scheduling queue."""
         self._admitting = [policy for policy in self.policies if policy.job_stage == "admit"]
         self.backfills = self.policies[-1].job_stage == "backfill"
-        self._has_preemption = any(enabled.plugin.name == "DefaultPreemption" for enabled in points["postFilter"])
         self.capacity = CapacityModel(framework.table, framework.profile)
-        self.room = Room(self.capacity)
         logs_completions = any(policy.reads_completed_jobs for policy in policies)
         self.store = JobStore(self.capacity, framework.objects, logs_completions=logs_completions)
+        self.store.has_preemption = any(enabled.plugin.name == "DefaultPreemption" for enabled in points["postFilter"])
+        self.room = self.store.room
+        self.capacity.covers_filters = _has_only_modelled_filters(framework)
+        first_fit = _first_fit_score(framework)
+        self._fits_first = first_fit is not None
+        self.room.is_ordered_by_name = first_fit is not None and not first_fit.follows_node_order
+        self.decides_at_once = True
+        """Whether the pods of a plan are scheduled before anything else happens."""
+        self.knows_nodes = False
+        """Whether a plan can tell the nodes that the profile will choose for a regular job."""
+        self.nodes: NodeView = _LateNodeView(self.capacity)
+        self._promises_only_starts = False
+        self._promises_to_block = False
+        self._had_holds = False
+        self._feasible: dict[tuple[int, ...], tuple[int, int]] = {}
+        """The version of the nodes at which pods of these shapes were found to fit in an empty cluster."""
         has_quotas = any(policy.has_quotas for policy in policies)
         self.store.can_shrink = self.allocates and not has_quotas
         self.starting = self.store.states.starting
@@ -85,7 +127,7 @@ class Planner:
         """Called with the reason why a pod is not moved, or may not return from a suspension."""
         self.warnings: dict[WarningRecord, None] = {}
         self.was_outranked = False
-        """Whether pod priority has put a job ahead of one that the policy preferred."""
+        """Whether pod priority has put a job ahead of one that the policy preferred, except in a standing order."""
         self._framework = framework
         self.objects = framework.objects
         self.confines_pods = PlannedNodes.name in framework.plugins
@@ -99,9 +141,12 @@ class Planner:
         self._planned_for = -1
 
     @property
-    def preempts_by_priority(self) -> bool:
-        """Whether jobs may displace those of lower pod priority."""
-        return self._has_preemption and len(self.store.priorities) > 1
+    def has_equivalent_nodes(self) -> bool:
+        """Whether it is all the same to other jobs where a job's pods land."""
+        capacity = self.capacity
+        if len(self.room.states) == 1 and not capacity.shares_gpus:
+            return True
+        return len(capacity.examples) == 1 and not (self.has_domains or capacity.apart)
 
     @property
     def budgets(self) -> DisruptionBudgets | None:
@@ -117,23 +162,32 @@ class Planner:
         return self._framework.objects.plugin_values
 
     def plan(self, now: int) -> tuple[JobPlan, JobTable]:
-        """Call the policies, unless there are no jobs."""
-        self._now = now
+        """Bring the jobs and the room up to date, and call the policies."""
         if self.leaving:
             self.leaving = {uid: pod for uid, pod in self.leaving.items() if pod.expires > now}
         if self.owners is not None:
             self.owners.refresh()
         self.store.sync(now)
         self.reset_room()
-        jobs = JobTable(self.store, now)
-        nodes = NodeView(self.capacity.table)
+        plan = self.call_policies(now)
+        self.note_table()
+        return plan, plan.jobs
+
+    def call_policies(self, now: int) -> JobPlan:
+        """Return their plan for the present jobs and room. Without jobs, they are not called."""
+        self._now = now
+        store = self.store
+        jobs = JobTable(store, now)
         plan = JobPlan(self, jobs, now)
+        nodes = self.nodes
         self._earlier_rounds = self.rounds
         policies = self.policies
-        if not self.store.listed:
+        if not store.rows:
             policies = []
         elif not nodes.n:
             policies = self._admitting
+            if self.allocates:  # the other policies have yet to see these jobs
+                store.changed |= jobs.changed_jobs
         for policy in policies:
             plan.policy = policy
             if self.confirmed.keeps:
@@ -148,14 +202,74 @@ class Planner:
                 _apply_sizes(plan, jobs, sizes)
             if policy in self._admitting:
                 self.release_ns = (plan.wake_ns or 0) if plan.has_holds else 0
-        if not nodes.n and self.allocates:  # the other policies have yet to see these jobs
-            self.store.changed |= jobs.changed_jobs
-        if plan.policy is self._topology is self.policies[-1]:
+        if self._topology is not None and plan.policy is self._topology is self.policies[-1]:
             plan.fill(plan.order)
-        for key, values in plan.memories.items():
-            self.store.columns.write_own(key, values)
-        self._planned_for = self._table_version()
-        return plan, jobs
+        if plan.memories:
+            for key, values in plan.memories.items():
+                store.columns.write_own(key, values)
+        self._promises_only_starts = plan.only_starts == len(self.policies)
+        self._promises_to_block = plan.follows_ranks and plan.blocked is not None and not self.backfills
+        return plan
+
+    def may_change(self) -> bool:
+        """Return whether a plan could do anything after arrivals and ends. The last one may have ruled that out."""
+        store = self.store
+        if not self._promises_only_starts or store.stalled or store.preempts_by_priority:
+            return True
+        room = self.room
+        if not room.fitting & room.wanted:
+            return False
+        if not self._promises_to_block or store.queue.irregular:
+            return True
+        first = store.queue.entries[0][-1].kind
+        return first is None or bool(room.fitting & first.bit)
+
+    def newly_waiting(self, plan: JobPlan) -> list[tuple[int, int]]:
+        """List the rows that a plan leaves waiting for a new reason, each with the number of that reason."""
+        jobs = plan.jobs
+        had_holds = self._had_holds
+        self._had_holds = plan.has_holds
+        if plan.has_holds or had_holds:
+            rows = ((plan.sizes < jobs.pods) & (jobs.columns.read("reported") != plan.reasons)).nonzero()[0]
+            return list(zip(rows.tolist(), plan.reasons[rows].tolist(), strict=True))
+        # The other jobs waited for their turn in the last plan too.
+        changes = plan.changes
+        waiting = []
+        if not plan.knows_nodes:
+            for row in changes:
+                job = self.store.rows[row]
+                if job.reported and plan.size_of(row) < job.pods:
+                    waiting.append((row, 0))
+        for job in jobs.changed_jobs:
+            if job.size < job.pods and job.reported and job.is_listed:
+                row = bisect_left(jobs.columns.ids, job.id)
+                if row not in changes:
+                    waiting.append((row, 0))
+        waiting.sort()
+        return waiting
+
+    def reason_to_wait(self, code: int, shapes: list[int], min_size: int) -> tuple[str, str]:
+        """Return the policy and the message for a job with such pods that waits, given the number of its hold or 0."""
+        if code:
+            return self.reasons.values[code - 1]
+        capacity = self.capacity
+        plugin = self.policies[-1].name
+        shapes = shapes[:min_size]
+        if len(shapes) < min_size:
+            return plugin, f"{len(shapes)} of the {min_size} pods that start together exist"
+        key = tuple(shapes)
+        version = (capacity.table.structure, capacity.table.logs[NODE].position)
+        if self._feasible.get(key) != version:
+            empty = capacity.free(empty=True)
+            if len(capacity.fit(shapes, empty, vacated=True)) < len(shapes):
+                return plugin, f"even in an empty cluster, {capacity.shortage(shapes, empty)}"
+            self._feasible[key] = version
+        return plugin, AWAITS_TURN
+
+    def repeat_plan(self, plan: JobPlan) -> None:
+        """Let the policies decide again about what was cut from their plan, as if they had not seen it."""
+        self.reopen_rounds()
+        self.store.changed |= plan.jobs.changed_jobs
 
     def reopen_rounds(self) -> None:
         """Let the rounds that began with the last plan begin again, because its starts did not go as planned."""
@@ -165,6 +279,10 @@ class Planner:
     def defers_starts(self) -> bool:
         """Whether the backfilling policy has promised nodes, so that only it may start jobs on free capacity."""
         return self.policies[-1].holds_reservations
+
+    def note_table(self) -> None:
+        """Note the state of the node table on which the last plan was made."""
+        self._planned_for = self._table_version()
 
     def is_outdated(self) -> bool:
         """Return whether the node table has changed since the last plan."""
@@ -176,7 +294,7 @@ class Planner:
 
     def fits_now(self, shapes: list[int]) -> bool:
         """Return whether pods fit on the node table as it is. It must not be called during a plan."""
-        self.room.reset(len(self.store.listed))
+        self.room.reset(len(self.store.rows))
         return self.room.fits(shapes)
 
     def pods_in_transit(self) -> tuple[Int64Array, Int64Array]:
@@ -210,7 +328,7 @@ class Planner:
         """Bring ``room`` to the capacity that is left once earlier plans are carried out."""
         capacity = self.capacity
         room = self.room
-        room.reset(len(self.store.listed))
+        room.reset(len(self.store.rows))
         if self.leaving:
             nodes, shapes, _ = zip(*self.leaving.values(), strict=True)
             left = capacity.placement(nodes, list(shapes), list(map(capacity.table.devices_of, self.leaving)))
@@ -219,6 +337,14 @@ class Planner:
         for job in self.starting:
             if job.start is not None:
                 room.add(capacity.placement(job.start.nodes, job.start.shapes, job.start.devices), -1)
+        if self.nodes.n != len(room.states):
+            self.nodes = _LateNodeView(capacity)
+        is_settled = self.decides_at_once and not (self.leaving or self.starting or self.store.stalled)
+        has_no_choice = (self._fits_first or len(room.states) == 1) and not (capacity.shares_gpus or self.has_domains)
+        self.knows_nodes = is_settled and has_no_choice and self._trusts_capacity()
+
+    def _trusts_capacity(self) -> bool:
+        return self.capacity.covers_filters and not self.capacity.table.counts.any_terms
 
     def domains(self, job: Job) -> Sequence[BoolArray | None]:
         """Return the sets of nodes within one of which a job has to run; None stands for all nodes."""
@@ -276,11 +402,13 @@ class Planner:
                 return problem
             victim_rows = [row for row, _ in evicted]
             may_be_blocked = job.has_stalled and not room.vacated.isdisjoint(rows)
-            needs_filters = evicted or limits is not None or chosen_fit or may_be_blocked
+            has_own_nodes = limits is not None or chosen_fit
+            is_certain = self._trusts_capacity() and not (room.vacated or self.capacity.shares_gpus)
+            needs_filters = evicted or may_be_blocked or (has_own_nodes and not is_certain)
             if not (rows and needs_filters):
                 return rows, victim_rows
             stopped = list(stopped)  # the next attempt reads them again
-            gone = stopped + [self.store.listed[row] for row in victim_rows]
+            gone = stopped + [self.store.rows[row].job for row in victim_rows]
             first_rows = [row for row, shape in zip(rows, shapes, strict=False) if shape == shapes[0]]
             rejections = self.rejections(job, shapes[0], first_rows, gone)
             if not rejections:
@@ -323,6 +451,24 @@ class Planner:
                 for row in is_short.nonzero()[0].tolist():
                     rejections.setdefault(row, f"node {table.node_names[row]} has too few free GPUs")
         return rejections
+
+
+def _has_only_modelled_filters(framework: Framework) -> bool:
+    args = framework.profile.args
+    if args.get("NodeAffinity", {}).get("addedAffinity") or args.get("PodTopologySpread", {}).get("defaultConstraints"):
+        return False
+    filters = (*framework.at["preFilter"], *framework.at["filter"])
+    is_known = all(plugin.is_shipped and plugin.name in _MODELLED_FILTERS | _IDLE_FILTERS for plugin in filters)
+    has_fit = framework.deciding.resource_filter is not None
+    return is_known and has_fit and framework.searches_all and not framework.preempts_any_priority
+
+
+def _first_fit_score(framework: Framework) -> PluginRecord | None:
+    """Return the profile's only score, if it prefers the first node."""
+    if len(framework.deciding.scores) != 1:
+        return None
+    ((plugin, weight),) = framework.deciding.scores
+    return plugin if plugin.prefers_first_name and weight > 0 else None
 
 
 def _apply_sizes(plan: JobPlan, jobs: JobTable, sizes: Any) -> None:

@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from math import inf
 
 import numpy as np
 
+from ksched.framework.jobs.columns import Row
 from ksched.tables import NODE, NodeTable, NodeView
 from ksched.tables.arrays import FloatArray, Int64Array, IntArray
 from ksched.tables.node_view import speeds_differ
 from ksched.tables.unknown_names import reading_for_the_model
-
-if TYPE_CHECKING:
-    from ksched.framework.jobs.store import Job
 
 _SPARE_ROWS = 64
 
@@ -28,8 +26,12 @@ class JobSpeeds:
     def __init__(self, table: NodeTable) -> None:
         self._table = table
         self._position = -1
-        self._differ_basis: object = None
+        self.basis: object = None
+        """What :attr:`differ` was last computed from."""
+        self.fastest = 1.0
+        """As of then, a speed that no job exceeds on any node."""
         self._differ = False
+        self._common: FloatArray | None = None
         self._ids: Int64Array = np.zeros(0, dtype=np.int64)
         """The jobs that have a slot, ascending."""
         self._slots: IntArray = np.zeros(0, dtype=np.intp)
@@ -41,12 +43,22 @@ class JobSpeeds:
         """Whether run times depend on the node."""
         table = self._table
         basis = (table.logs[NODE].position, table.run_times)
-        if basis != self._differ_basis:
-            self._differ_basis = basis
+        if basis != self.basis:
+            self.basis = basis
             self._differ = speeds_differ(table)
+            is_common = table.run_times is None or table.run_times.depends_only_on_node
+            self._common = NodeView(table)._speed.copy() if self._differ and is_common else None
+            self.fastest = inf if self._differ else 1.0
+            if self._common is not None:
+                self.fastest = float(self._common.max(initial=1.0))
         return self._differ
 
-    def slots(self, jobs: list[Job], ids: Int64Array, rows: IntArray) -> IntArray:
+    @property
+    def common(self) -> FloatArray | None:
+        """The speed of each node, if speeds differ, and are the same for all jobs."""
+        return self._common if self.differ else None
+
+    def slots(self, jobs: list[Row], ids: Int64Array, rows: IntArray) -> IntArray:
         """Return where the arrays have some ``rows`` of the job table, which lists these ``jobs`` and ``ids``."""
         if self._position != self._table.logs[NODE].position:
             self._position = self._table.logs[NODE].position
@@ -63,7 +75,7 @@ class JobSpeeds:
             at = self._ids.searchsorted(wanted)
         return self._slots[at]
 
-    def _add(self, jobs: list[Job], ids: Int64Array, rows: IntArray) -> None:
+    def _add(self, jobs: list[Row], ids: Int64Array, rows: IntArray) -> None:
         if len(self._ids) + len(rows) > len(self.speeds):
             self._make_space(ids, len(rows))
         slots = len(self._ids) + np.arange(len(rows))

@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
-from typing import NamedTuple
+from math import inf
+from operator import attrgetter
+from typing import Any, NamedTuple
 
 import numpy as np
 
 from ksched.framework.groups.quorum import quorum
 from ksched.framework.jobs.capacity import CapacityModel, Devices, Placement
-from ksched.framework.jobs.columns import FIXED, NEVER, TEXT_COLUMNS, Columns, Row
+from ksched.framework.jobs.columns import FIXED, NEVER, TEXT_COLUMNS, Columns, PodsRow, Row, expected_run
 from ksched.framework.jobs.completed import CompletionLog
 from ksched.framework.jobs.graph import GraphStore
 from ksched.framework.jobs.node_limits import Labels
+from ksched.framework.jobs.queue import ExpectedEnds, JobQueue
+from ksched.framework.jobs.room import Room
 from ksched.framework.jobs.speeds import JobSpeeds
 from ksched.framework.jobs.states import GONE, WAITING, JobStates
 from ksched.framework.listers import Listers
@@ -21,7 +25,9 @@ from ksched.objects.gpu import GPU_INDEX_ANNOTATION
 from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF, ScalingCurve
 from ksched.objects.wellknown import MODEL, QUEUE_LABEL, TENANT_LABEL, USER_LABEL, WORKLOAD_ANNOTATION
 from ksched.tables import PodView
+from ksched.tables.arrays import IntArray
 from ksched.tables.run_times import pace_on
+from ksched.tables.unknown_names import note, note_run_time
 from ksched.units import SECOND
 
 _MAX_ABSENT = 10_000
@@ -47,6 +53,11 @@ class Start(NamedTuple):
     """Whether later decisions of the plan rely on ``nodes`` and ``devices``."""
     renews_until: int = 0
     """Until when it is renewed if a controller has yet to replace the job's stopped pods; 0 if it waits for none."""
+
+    @property
+    def is_moving_pod(self) -> bool:
+        """Whether it names the nodes for a single pod that a controller creates in place of a stopped one."""
+        return self.renews_until > 0 and self.limits is not None and len(self.nodes) == 1
 
 
 class Job:
@@ -133,22 +144,35 @@ class JobStore:
         self.completions = CompletionLog(np.dtype(list(FIXED.items()))) if logs_completions else None
         self._succeeded: set[str] = set()
         self.columns = Columns()
-        self.listed: list[Job] = []
-        """The jobs of the table, by row."""
+        self.rows = self.columns.rows
+        """Those of the job table."""
+        self.room = Room(capacity)
+        self.queue = JobQueue(self.room, self.rows)
+        self.ends: ExpectedEnds | None = None
+        """Kept from the first call of :meth:`expected_ends`."""
+        self._estimate_sources: set[str | None] = set()
+        self.unread_estimates: list[str | None] = []
+        """The annotations from which jobs have their expected run times, or None, since a policy last read those."""
+        self.row_of: Callable[[Any], Row | None] = self._row_of
+        """Returns the row of a pod in the node table."""
         self.texts: dict[str, dict[str, int]] = {name: {} for name in TEXT_COLUMNS}
         self.by_pod: dict[str, Job] = {}
         self.dirty: dict[Job, None] = {}
         self.stalled: set[Job] = set()
         """The jobs with admitted pods that have no node, which the table's column ``stalled`` marks."""
-        self.changed: dict[Job, None] = {}
+        self.changed: dict[Row, None] = {}
         """The jobs that changed since the last plan."""
         self.unseen: dict[Job, None] | None = None
         """The jobs that changed since ``cycle.queue`` last listed their pods; None for all."""
         self._hidden: set[Job] = set()
         """The jobs that are left out of the job table."""
-        self.graph = GraphStore(capacity, self.by_pod)
+        self.graph = GraphStore(capacity, self._jobs_with_pods)
         self.speeds = JobSpeeds(capacity.table)
         self.priorities: set[int] = set()
+        self.has_preemption = False
+        self.preempts_by_priority = False
+        """Whether the profile ``has_preemption``, and a job has had a higher priority and the right to use it."""
+        self._highest_preempting = -inf
         self.can_grow = False
         """Whether something creates the additional pods of elastic jobs."""
         self.has_workers = False
@@ -269,6 +293,10 @@ class JobStore:
         if changed:
             self._write(job, now)
 
+    def _jobs_with_pods(self) -> list[Job]:
+        jobs = {row.job for row in self.rows}.union(self.by_pod.values())
+        return sorted(jobs, key=attrgetter("id"))
+
     def gang_of(self, pod: PodView) -> Job | None:
         """Find the job of a gang's pod, which may have ended."""
         return self.by_key.get((pod.namespace, pod.job))
@@ -276,31 +304,76 @@ class JobStore:
     def _create(self, key: Hashable, pod: PodView, now: int) -> Job:
         if pod.info.spec.node_name:
             pod = unplaced(pod)
-        row = Row(self.next_id, pod, now / SECOND)
+        expected_s, source = expected_run(pod)
+        self.note_estimate(source)
+        row = PodsRow(self.next_id, pod.info.priority, 0, 0, expected_s)
+        row.template = pod
+        row.submit_s = now / SECOND
         annotations = pod.plain_annotations
-        job = self.by_key[key] = Job(key, row, pod)
+        job = row.job = self.by_key[key] = Job(key, row, pod)
         self.next_id += 1
         if self.graph.is_active:
             self.graph.enter(job)
         if row.is_daemon:
             self.daemon_ids.append(row.id)
-        self.priorities.add(row.priority)
+        self.note_priority(row.priority, row.preempts)
         if self.can_grow and SCALING in annotations:
             job.curve = ScalingCurve.of(annotations)
             if job.curve and self.can_shrink:
                 job.submitted = int(annotations.get(SUBMITTED_SIZE, 0))
         if pod.plain_labels or MODEL in annotations or not self._blank_is_zero:
-            user = pod.origin(USER_LABEL)
-            tenant = pod.origin(TENANT_LABEL)
-            queue = pod.origin(QUEUE_LABEL)
-            model = annotations.get(MODEL)
-            texts = zip(self.texts.values(), (user, tenant, queue, queue or tenant or user, model), strict=True)
-            codes = [known.setdefault(text or "", len(known)) for known, text in texts]
-            row.user, row.tenant, row.queue, row.owner, row.model = codes
+            row.texts = self.text_codes(pod)
             self._blank_is_zero |= row.id == 0 and all("" in known for known in self.texts.values())
         if self.start_overhead_s:
             row.done_s = -self.start_overhead_s
         return job
+
+    def note_priority(self, priority: int, preempts: bool) -> None:
+        """Note the priority of a new job, and whether it may preempt others."""
+        self.priorities.add(priority)
+        if preempts:
+            self._highest_preempting = max(self._highest_preempting, priority)
+        self.preempts_by_priority = self.has_preemption and self._highest_preempting > min(self.priorities)
+
+    def note_estimate(self, source: str | None) -> None:
+        """Note the annotation that has a new job's expected run time, if any."""
+        if source not in self._estimate_sources:
+            self._estimate_sources.add(source)
+            self.unread_estimates.append(source)
+
+    def read_estimates(self) -> None:
+        """Note that a policy uses the expected run times, which the run then discloses, or warns that they lack."""
+        while self.unread_estimates:
+            source = self.unread_estimates.pop()
+            if source is None:
+                note("estimate", "estimated_run_s")
+            else:
+                note_run_time(source)
+
+    def _row_of(self, pod: PodView) -> Row | None:
+        job = self.by_pod.get(pod.uid)
+        return None if job is None else job.row
+
+    def text_codes(self, pod: PodView) -> list[int]:
+        """Return the codes of a job's values in the ``TEXT_COLUMNS``."""
+        user = pod.origin(USER_LABEL)
+        tenant = pod.origin(TENANT_LABEL)
+        queue = pod.origin(QUEUE_LABEL)
+        texts = (user, tenant, queue, queue or tenant or user, pod.plain_annotations.get(MODEL))
+        return [
+            known.setdefault(text or "", len(known)) for known, text in zip(self.texts.values(), texts, strict=True)
+        ]
+
+    def standing_order(self) -> IntArray:
+        """Return the rows of all jobs by priority, rank and submission."""
+        ranks = np.array([row.rank for row in self.rows])
+        return np.lexsort((ranks, -self.columns.read("priority")))
+
+    def expected_ends(self) -> ExpectedEnds:
+        """Return the running jobs by their expected ends."""
+        if self.ends is None:
+            self.ends = ExpectedEnds(self.rows)
+        return self.ends
 
     def charge_restart(self, job: Job, now: int, overhead_s: float, saves_every_s: float = 0) -> None:
         """Set back the ``done_s`` of a job that stops now, by its unsaved work and the overhead of resuming."""
@@ -350,8 +423,8 @@ class JobStore:
         if job.replacement_key is not None:
             self._stop_expecting(job)
         self.stalled.discard(job)
-        self.changed.pop(job, None)
-        self._list(job, False)
+        self.changed.pop(job.row, None)
+        self._unlist(job.row)
         del self.by_key[job.key]
 
     def _write(self, job: Job, now: int) -> None:
@@ -368,13 +441,41 @@ class JobStore:
         elif not job.shapes:
             job.shapes = [self.capacity.shape_of(job.template)]
         exists = bool(job.pods or job.start)
+        row = job.row
+        self._take_out(row)
         self._write_sizes(job, exists)
         self._write_progress(job, now)
-        self.changed[job] = None
-        if exists and job.row.is_listed:
-            self.columns.update(job.row)
+        self.changed[row] = None
+        if not exists or job in self._hidden:
+            self._unlist(row)
+            return
+        if row.is_listed:
+            self.columns.update(row)
         else:
-            self._list(job, exists and job not in self._hidden)
+            self.columns.insert(row, self.columns.position(row))
+        self._put_in(job)
+
+    def _take_out(self, row: Row) -> None:
+        """Remove a job from the queue and the expected ends, whose order depends on its values."""
+        if row.kind is not None:
+            self.queue.remove(row)
+        if self.ends is not None and row.end_us is not None:
+            self.ends.remove(row)
+
+    def _put_in(self, job: Job) -> None:
+        row = job.row
+        row.is_regular = row.waits and row.needed == row.pods and not job.has_stalled
+        if row.waits:
+            starts_over = row.size or row.done_s >= row.expected_s
+            row.work_s = row.expected_s if starts_over else row.expected_s - row.done_s
+            self.queue.add(row, self.room.kind(row.shape, row.needed) if row.needed else self.room.uncounted)
+        if self.ends is not None and row.size:
+            self.ends.add(row)
+
+    def _unlist(self, row: Row) -> None:
+        if row.is_listed:
+            self._take_out(row)
+            self.columns.remove(row)
 
     def _read_shapes(self, job: Job) -> None:
         own_pods = list(job.pods.values())
@@ -421,11 +522,7 @@ class JobStore:
         """Add the progress at the rates that held until now, and then set the new rates."""
         row = job.row
         placed = len(job.nodes)
-        if row.ran_s_rate or row.done_s_rate:
-            elapsed = (now - row.since) / SECOND
-            row.ran_s += row.ran_s_rate * elapsed
-            row.service += row.service_rate * elapsed
-            row.done_s += row.done_s_rate * (max(now - row.works_since, 0) / SECOND)
+        row.add_progress(now)
         if job.was_interrupted and not (placed and row.ran_s_rate):
             self._set_back(job)
         was_running = row.ran_s_rate
@@ -455,17 +552,6 @@ class JobStore:
         if job.nodes:
             job.is_charged = False
 
-    def _list(self, job: Job, is_listed: bool) -> None:
-        """Give a job its row in the table, or take that away."""
-        if is_listed != job.row.is_listed:
-            at = self.columns.position(job.row)
-            if is_listed:
-                self.listed.insert(at, job)
-                self.columns.insert(job.row, at)
-            else:
-                del self.listed[at]
-                self.columns.remove(at)
-
     def hide(self, jobs: Iterable[Job], *, undo: bool = False) -> None:
         """Leave jobs out of the table, or ``undo`` that from the next :meth:`sync` on."""
         for job in jobs:
@@ -473,12 +559,15 @@ class JobStore:
                 self._hidden.discard(job)
             else:
                 self._hidden.add(job)
-            self._list(job, False)
+            self._unlist(job.row)
             if undo and self.by_key.get(job.key) is job:
                 self.dirty[job] = None
 
-    def placement(self, job: Job) -> Placement:
+    def placement(self, row: Row) -> Placement:
         """Return where a job's pods are or are about to be."""
+        if row.placement is not None:
+            return row.placement
+        job: Job = row.job
         capacity = self.capacity
         version = 2 * capacity.table.structure + capacity.shares_gpus
         if job.placed is None or job.placed[0] != version:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
 from math import inf
+from operator import methodcaller
 from typing import Any
 
 import numpy as np
@@ -37,6 +38,7 @@ class _Column:
     def __set_name__(self, owner: type, name: str) -> None:
         self._name = name
         self._is_stored = isinstance(self._source, str) and name not in _DERIVED
+        self._compute = methodcaller("gather", name) if isinstance(self._source, str) else self._source
 
     def __get__(self, jobs: JobTable, owner: type) -> AnyArray:
         if jobs is None:
@@ -44,9 +46,9 @@ class _Column:
         if self._is_stored:
             values = jobs.columns.read(self._name)
         else:
-            values = self._source(jobs) if callable(self._source) else jobs.gather(self._name)
-            values.setflags(write=False)
-        jobs.__dict__[self._name] = values
+            values = self._compute(jobs)
+            values.setflags(False)  # type: ignore[call-arg]  # the keyword `write` doubles the cost
+        setattr(jobs, self._name, values)
         return values
 
 
@@ -79,13 +81,13 @@ class JobTable:
     def __init__(self, store: JobStore, now: int) -> None:
         self._store = store
         self._now = now
-        self._jobs = store.listed
+        self._rows = store.rows
         self.columns = store.columns
         self.changed_jobs = store.changed
         store.changed = {}
 
     def __len__(self) -> int:
-        return len(self._jobs)
+        return len(self._rows)
 
     def gather(self, name: str) -> AnyArray:
         """Return a writable copy of a stored column."""
@@ -109,7 +111,7 @@ class JobTable:
 
     def record(self, row: Any) -> Job:
         """Return the scheduler's own record of a job."""
-        job: Job = self._jobs[row]
+        job: Job = self._rows[row].job
         return job
 
     @_Column
@@ -140,10 +142,9 @@ class JobTable:
     @_Column
     def estimate_s(self) -> FloatArray:
         """Its estimated run time, else the requested one, else infinite."""
-        estimates = self.columns.read("expected_s")
-        if len(estimates) and estimates.item(estimates.argmax()) == inf:
-            note("estimate", "estimated_run_s")
-        return estimates
+        if self._store.unread_estimates:
+            self._store.read_estimates()
+        return self.columns.read("expected_s")
 
     @_Column
     def left_s(self) -> FloatArray:
@@ -225,13 +226,13 @@ class JobTable:
 
     def nodes(self, row: int) -> IntArray:
         """Return the node row of each of a job's placed pods."""
-        return np.array([node for node in self._store.placement(self.record(row)).rows if node >= 0], dtype=np.intp)
+        return np.array([node for node in self._store.placement(self._rows[row]).rows if node >= 0], dtype=np.intp)
 
     def on_node(self, node: int) -> IntArray:
         """Return the rows of the jobs that have a pod on a node, except those of DaemonSets and static pods."""
         table = self._store.capacity.table
-        jobs = (self._store.by_pod.get(placed.pod.uid) for placed in table.pods_on(table.node_names[node]))
-        ids = {job.id for job in jobs if job is not None and not job.row.is_daemon}
+        rows = (self._store.row_of(placed.pod) for placed in table.pods_on(table.node_names[node]))
+        ids = {row.id for row in rows if row is not None and not row.is_daemon}
         return self.rows_of(sorted(ids)) if ids else np.empty(0, dtype=np.intp)
 
     @_Column
@@ -283,7 +284,9 @@ class JobTable:
         work_s = np.asarray(work_s)[..., None]
         if not self.has_speeds:
             return work_s.repeat(self._store.capacity.table.n, -1)
-        slots = self._store.speeds.slots(self._jobs, self.id, np.atleast_1d(rows)).reshape(np.shape(rows))
+        if (common := self._store.speeds.common) is not None:
+            return np.asarray(work_s / common)
+        slots = self._store.speeds.slots(self._rows, self.id, np.atleast_1d(rows)).reshape(np.shape(rows))
         speeds = self._store.speeds.speeds[slots]
         times: FloatArray = np.divide(work_s, speeds, out=np.full(speeds.shape, inf), where=speeds > 0)
         times += self._store.speeds.added_s[slots]

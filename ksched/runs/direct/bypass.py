@@ -291,4 +291,4 @@ def _fills_in_order(framework: Framework, pods: list[PodRow]) -> bool:
         return False
     plugin, weight = scores[0]
     is_sampled = framework.effects is not None and any(map(framework.effects.samples, pods))
-    return plugin.prefers_first_name and weight > 0 and not is_sampled
+    return plugin.prefers_first_name and not plugin.follows_node_order and weight > 0 and not is_sampled

@@ -30,7 +30,7 @@ from ksched.runs.direct.rows import Rows
 from ksched.runs.direct.scaling_port import DirectScalingPort
 from ksched.runs.direct.store import PodStore, StoredPod, stored_name
 from ksched.runs.feature import Setup
-from ksched.runs.jobs.ledger import JobLedger
+from ksched.runs.jobs.books import Books
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.replay_options import claims_gpus
 from ksched.runs.source import setup_source
@@ -198,16 +198,16 @@ class DirectCluster(AssembledCluster):
             return False
         return self.api.admission.set_requests is None
 
-    def row_client(self, ledger: JobLedger | None, recorder: Recorder) -> Rows | LastingRows | None:
+    def row_client(self, books: Books | None, recorder: Recorder) -> Rows | LastingRows | None:
         has_run_time_model = self.processes.work is not None
         if not self.can_have_rows or has_run_time_model:
             return None
         if self._source.node_changes:  # a drain follows the pods of its node in the ledger
             return None
         assert self._nodes is not None
-        if ledger is None:
+        if books is None:
             return LastingRows(self, self._pods, self._nodes, self.jobs, recorder)
-        return Rows(self, self._pods, self._nodes, self.jobs, ledger, recorder)
+        return Rows(self, self._pods, self._nodes, self.jobs, books, recorder)
 
     def pods(self) -> dict[str, Pod]:
         pods = [stored.pod for stored in self._pods.by_name.values()] + [row.pod for row in self._pods.rows.values()]

@@ -6,7 +6,7 @@ That is all that the pods of a filled cluster need, since they never end. :mod:`
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import islice
+from itertools import chain, islice
 from typing import TYPE_CHECKING
 
 from ksched.framework.cycle import first_tie_breaks
@@ -37,7 +37,6 @@ class NewRows(RowOwner):
         self._nodes = nodes
         self._jobs = jobs
         self._log = recorder.pods
-        self._on_change: Sequence[Callable[[], object]] = ()
         self._by_uid: dict[str, PodRow] = {}
         self._objects = cluster.row_objects
         self._build = cluster.row_objects.build
@@ -49,9 +48,11 @@ class NewRows(RowOwner):
         """Pass on the arrivals in batches, after drawing the tie-breaks of their pods."""
         while batch := list(islice(arrivals, _BATCH)):
             numbers = [arrival.indexes for arrival in batch]
-            draws, end = first_tie_breaks(self._seed, [arrival.workload for arrival in batch], numbers), 0
-            for arrival, count in zip(batch, map(len, numbers), strict=True):
-                arrival.tie_breaks = draws[end : (end := end + count)]
+            sizes = list(map(len, numbers))
+            workloads = [arrival.workload for arrival in batch]
+            draws = iter(first_tie_breaks(self._seed, workloads, sizes, list(chain.from_iterable(numbers))).tolist())
+            for arrival, size in zip(batch, sizes, strict=True):
+                arrival.tie_breaks = list(islice(draws, size))
             yield batch
 
     def _admitted_as_rows(self, template: PodRows, arrival: Arrival) -> Admitted | None:
@@ -80,13 +81,14 @@ class NewRows(RowOwner):
             submission.vacant.difference_update(positions)
         else:
             submission.created += len(rows)
-        self._log.add(rows, now // 1000)
-        for listener in self._on_change:
-            listener()
+        self._created(rows)
         self._events.rows_added(rows)
         if self._store.scalers:
             for row in rows:
                 self._store.show(row.pod)
+
+    def _created(self, rows: list[PodRow]) -> None:
+        self._log.add(rows, self._kernel.now // 1000)
 
     def enqueue(self) -> None:
         self._bypass.enqueue()

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 from sys import intern
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ksched.common.first_use import OnFirstUse
 from ksched.objects import Pod, PodSpec
 from ksched.objects.wellknown import COMPLETION_INDEX, DEFAULT_NAMESPACE, GANG, GANG_MIN, JOB_ANNOTATION
 from ksched.tables import PodView, SpecInfo, unknown_names
@@ -70,21 +71,6 @@ class Submission:
         self.vacant: set[int] = set()
         self.created = 0
         self.unfinished = len(arrival.run_ns)
-
-
-class OnFirstUse:
-    """An attribute of a row that is built when it is first read. ``functools.cached_property`` would take a lock."""
-
-    def __init__(self, build: Callable[[Any], Any]) -> None:
-        self._build = build
-
-    def __set_name__(self, owner: type, name: str) -> None:
-        self._name = name
-
-    def __get__(self, row: PodRow, owner: type) -> Any:
-        value = self._build(row)
-        setattr(row, self._name, value)
-        return value
 
 
 def _labels_of(row: PodRow) -> Mapping[str, str]:

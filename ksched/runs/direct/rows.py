@@ -19,7 +19,8 @@ from ksched.runs.direct.nodes import Nodes
 from ksched.runs.direct.omitted import NeedsFullModel
 from ksched.runs.direct.pod_row import PodRow, Submission
 from ksched.runs.direct.store import PodStore
-from ksched.runs.jobs.ledger import Gang, JobLedger
+from ksched.runs.jobs.books import Books
+from ksched.runs.jobs.ledger import Gang
 from ksched.runs.recording.recorder import Recorder
 from ksched.traces.replaying.replay import Arrival, PodRows
 
@@ -40,19 +41,18 @@ class Rows(NewRows):
         store: PodStore,
         nodes: Nodes,
         jobs: Jobs,
-        ledger: JobLedger,
+        books: Books,
         recorder: Recorder,
     ) -> None:
         super().__init__(cluster, store, nodes, jobs, recorder)
         self._client = cluster.workload_client(cluster.api.client("trace"))
-        self._ledger = ledger
+        self._books = books
         self._memory = nodes.memory
-        self._on_change = ledger.on_change
         self._gangs: dict[Gang, list[Submission]] = {}
         self._outcomes = store.everything
         """The watch of the plugins that see how each pod ends. They see it before the next pod ends."""
-        self._overhead = ledger.progress.start_overhead
-        ledger.counted_pods = self
+        self._overhead = books.ledger.progress.start_overhead
+        books.take_counted_pods(self)
 
     # -- arrival --------------------------------------------------------------------------------------------
 
@@ -63,7 +63,7 @@ class Rows(NewRows):
         is_rows = type(template) is PodRows and template.namespace is None and not arrival.nodes
         gang = None
         if not is_rows or GANG_MIN in template.metadata.annotations:
-            gang = self._ledger.gang_of(arrival)
+            gang = self._books.ledger.gang_of(arrival)
         # A gang's pods are either all rows or all objects.
         gang_has_objects = gang is not None and gang.members
         admitted = None
@@ -75,7 +75,7 @@ class Rows(NewRows):
             return False
         submission = Submission(arrival, template, admitted, self._build, gang)
         indexes = template.indexes or range(submission.unfinished)
-        submission.first_replica = self._ledger.count(arrival, submission.name, admitted.submitted, indexes)
+        self._books.submitted(submission, indexes)
         if gang is not None:
             self._gangs.setdefault(gang, []).append(submission)
         if not template.is_bare:
@@ -86,6 +86,9 @@ class Rows(NewRows):
             names = [f"{arrival.workload}-{index}" for index in indexes]
             self._create(submission, names, range(len(names)))
         return True
+
+    def _created(self, rows: list[PodRow]) -> None:
+        self._books.created(rows)
 
     def create(self, job: TraceJob, indexes: Sequence[int]) -> bool:
         if job.submission is not None and self._store.unfinished.is_behind:
@@ -105,8 +108,7 @@ class Rows(NewRows):
     def start(self, rows: list[PodRow]) -> None:
         """Start pods that have just been bound. Neighbours that end together share a timer until they are suspended."""
         now = self._kernel.now
-        self._log.started(rows, now // 1000)
-        self._ledger.start(len(rows))
+        self._books.started(rows)
         if self._store.scalers or self._nodes.doubtful:
             for row in rows:
                 self._nodes.check_stay(row.info.spec, row.node_name)
@@ -154,12 +156,10 @@ class Rows(NewRows):
             del submission.rows[row.position]
             if self._memory is not None:
                 self._memory.stop(row.uid, row.node_name)
-        positions = [row.position for row in rows]
-        self._log.finished(rows, self._kernel.now // 1000, *self._work_of(rows[-1]))
-        self._ledger.complete(submission.arrival, submission.first_replica, positions, submission.gang)
+        self._books.finished(rows, *self._work_of(rows[-1]))
         if submission.job is not None:
             submission.job.rows_succeeded(map(_NUMBER, rows))
-        submission.unfinished -= len(positions)
+        submission.unfinished -= len(rows)
         if not submission.unfinished and (submission.job or submission.gang):
             self._release(submission)
         if self._store.scalers:
@@ -188,7 +188,7 @@ class Rows(NewRows):
         if self._store.scalers:  # they follow the deletion
             return False
         submission = rows[0].submission
-        gang, futile = submission.gang, self._ledger.futile_restarts
+        gang, futile = submission.gang, self._books.ledger.futile_restarts
         if submission.job is not None and len(submission.arrival.run_ns) >= MAX_UNCOUNTED:
             return False
         if submission.admitted.info.spec.termination_grace_period_seconds == 0:
@@ -235,9 +235,7 @@ class Rows(NewRows):
         if saved := worked + submission.saved.get(position, (0, 0))[0]:
             submission.saved[position] = saved, resume_overhead
         submission.vacant.add(position)
-        self._log.suspended(row, now // 1000, worked, elapsed - worked)
-        replica = submission.first_replica + position
-        self._ledger.record_suspension(row, replica, self._work_of(row)[1], has_worked=worked > 0)
+        self._books.suspended(row, worked, elapsed - worked, self._work_of(row)[1])
         self._events.rows_gone([row], succeeded=False)
         if submission.job is None:
             self._log.purged_rows([row.number], now // 1000)
@@ -272,10 +270,7 @@ class Rows(NewRows):
         for submission in submissions:
             arrival, rows = submission.arrival, submission.rows
             completed = set(range(submission.created)) - rows.keys() - submission.vacant
-            self._ledger.follow(arrival, submission.first_replica, completed)
-            for position in submission.saved.keys() - completed:
-                work = arrival.workload, arrival.indexes[position]
-                self._ledger.progress.restore(work, *submission.saved[position])
+            self._books.follow(submission, completed)
             for row in rows.values():
                 self._store_row(row, arrival.run_ns[row.position])
             self._release(submission)
@@ -284,13 +279,11 @@ class Rows(NewRows):
         if row.resume_overhead is not None:
             raise NeedsFullModel(f"pods of {row.job} are stopped in different ways at once")
         stored = self._hand_to_store(row, run_ns)
-        self._ledger.adopt(row.stored_object, row.number)
+        self._books.adopt(row, run_ns)
         if row.exit is not None:
             if len(together := row.exit.args[0]) > 1:
                 timers = self._kernel.split(row.exit, [[each] for each in together], priority=END)
                 for each, timer in zip(together, timers, strict=True):
                     each.exit = timer
-            self._ledger.executing -= 1
-            self._ledger.progress.start(row.pod, stored.work, run_ns, since=row.started_ns)
             self._nodes.adopt(stored, row.exit)
             row.exit = None

@@ -44,14 +44,13 @@ class HeldArrivals:
         if due <= self._kernel.now:
             return False
         self._thinking[id(arrival)] = arrival
-        self._end.expected += 1
+        self._end.expect()
         self._kernel.call_at(due, self._after_thinking, arrival, priority=SUBMIT)
         return True
 
     def _after_thinking(self, arrival: Arrival) -> None:
         self._release(self._thinking.pop(id(arrival)))
-        self._end.expected -= 1
-        self._end.changed()
+        self._end.happened()
 
     def replica_ended(self, workload: int) -> None:
         """Count a replica that has reached a final state."""

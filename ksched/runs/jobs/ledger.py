@@ -193,6 +193,11 @@ class JobLedger:
         """Whether every replica has completed, has terminated or, if it is endless, has a node."""
         return not (self.unsettled or self.counted)
 
+    @property
+    def all_completed(self) -> bool:
+        """Whether every replica submitted so far has completed."""
+        return not self.counted and self.log.all_completed
+
     def gang_of(self, arrival: Arrival) -> Gang | None:
         """Return the gang that the pods of an arrival belong to."""
         quorum = pods_of(arrival.objects[0]).metadata.annotations.get(GANG_MIN)
@@ -212,9 +217,15 @@ class JobLedger:
         self.counted += len(indexes)
         return self.log.append(arrival, job, info, indexes, self._kernel.now // 1000)
 
-    def start(self, count: int) -> None:
-        """Note that the pods of some counted replicas have begun to run."""
-        self.executing += count
+    def count_replicas(self, submitted: int = 0, started: int = 0, ended: int = 0) -> None:
+        """Count replicas that were opened or have completed, without entering them, and pods that have started."""
+        self.counted += submitted - ended
+        self.executing += started - ended
+        if started:
+            self.notify()
+
+    def notify(self) -> None:
+        """Tell the listeners that a pod has changed."""
         for listener in self.on_change:
             listener()
 
@@ -230,8 +241,7 @@ class JobLedger:
             indexes = arrival.indexes
             for position in positions:
                 self._closed(arrival, indexes[position], states.COMPLETED)
-        for listener in self.on_change:
-            listener()
+        self.notify()
 
     def follow(self, arrival: Arrival, first_row: int, completed: Container[int] = ()) -> None:
         """Create the objects of an arrival's counted replicas, except at the positions that have ``completed``."""
@@ -250,8 +260,9 @@ class JobLedger:
             if gang is not None:
                 gang.members[replica.row] = replica
 
-    def adopt(self, pod: Pod, row: int) -> None:
+    def adopt(self, pod: Pod, row: int, *, is_running: bool) -> None:
         """Follow the pod of such a replica, which is in that ``row`` of the table ``pods``."""
+        self.executing -= is_running
         uid = pod.metadata.uid or ""
         attempt = self.attempts[uid] = Attempt(uid, row, pod, pod.spec.node_name or "")
         self._assign(attempt)
@@ -353,8 +364,7 @@ class JobLedger:
         else:
             self.futile_restarts[replica] += 1
         self.losses.append(self._kernel.now // 1000, pod, interruptions.PREEMPTION.cause, overhead)
-        for listener in self.on_change:
-            listener()
+        self.notify()
 
     def interrupt(self, attempt: Attempt, cause: Interruption) -> None:
         """Record that a pod is being stopped before its end. The first cause counts."""
@@ -393,13 +403,11 @@ class JobLedger:
         self._assign(attempt)
         if pod.spec.node_name:
             self._pod_changed(pod, t_us)
-        for listener in self.on_change:
-            listener()
+        self.notify()
 
     def _pod_succeeded(self, uid: str, t_us: int) -> None:
         self._release(self.attempts[uid], completed=True)
-        for listener in self.on_change:
-            listener()
+        self.notify()
 
     def _pod_deleted(self, pod: Pod, t_us: int) -> None:
         if pod.metadata.uid in self.attempts:
@@ -423,8 +431,7 @@ class JobLedger:
                 notify(attempt)
         else:
             return
-        for listener in self.on_change:
-            listener()
+        self.notify()
 
     def _assign(self, attempt: Attempt) -> None:
         """Make a pod the latest attempt of the replica that needs it, if there is one."""

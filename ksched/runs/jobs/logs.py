@@ -81,16 +81,16 @@ class ReplicaLog:
     def fill(self, pods: FinalPods) -> None:
         """Fill in the rows of all replicas at once."""
         self._rows = len(pods.keys)
-        self._job.extend(pods.workloads)
-        self._workload.extend(pods.workloads)
-        self._state.extend_by_position([None, COMPLETED], pods.ended_us != NEVER)
+        self._job.extend_by_array(pods.workloads)
+        self._workload.extend_by_array(pods.workloads)
+        self._state.extend_by_position([None, COMPLETED], (pods.ended_ns != NEVER).astype(np.int8))
         self._reason.fill(None, self._rows)
         self._request_codes, codes = distinct_rows(pods.requested())
-        extend([self._requests], codes)
+        extend([self._requests], codes[pods.shape])
         extend([self._number], pods.indexes)
-        extend([self._t_submit], pods.created_us)
-        extend([self._t_end], pods.ended_us)
-        self._nominal_s.extend([run_ns / SECOND for run_ns in pods.run_ns.tolist()])
+        extend([self._t_submit], pods.created_ns // 1000)
+        extend([self._t_end], pods.ended_ns // 1000)
+        extend([self._nominal_s], pods.run_ns / SECOND)
 
     def _write(self) -> None:
         """Move the buffered submissions to the columns."""

@@ -47,7 +47,7 @@ class RunEnd:
         horizon: int | None,
         last_node_change: int,
     ) -> None:
-        self.expected = 0
+        self._expected = 0
         """Arrivals and deletions that the driver has scheduled."""
         self.warning: str | None = None
         """The reason the run was abandoned, if any."""
@@ -66,15 +66,24 @@ class RunEnd:
         if horizon is not None:
             self._kernel.call_at(max(horizon, self._kernel.now), stop, priority=OBSERVE + 1)
 
-    def all_arrived(self) -> None:
-        """Begin to follow the ledger. Before the last arrival, only the horizon can end the run."""
-        self._ledger.on_change.append(self.changed)
-        self._ledger.on_closed.append(self._replica_closed)
+    def expect(self) -> None:
+        """Keep the run open for an event that the driver has scheduled."""
+        self._expected += 1
+
+    def happened(self) -> None:
+        """Note that such an event is over."""
+        self._expected -= 1
         self.changed()
 
+    def last_arrived(self) -> None:
+        """Note that such an event was the last arrival. Until then, only the horizon could end the run."""
+        self._ledger.on_change.append(self.changed)
+        self._ledger.on_closed.append(self._replica_closed)
+        self.happened()
+
     def changed(self) -> None:
-        """Note that a pod has changed state, or that ``expected`` has."""
-        if not self.expected:
+        """Note that a pod has changed state."""
+        if not self._expected:
             self._last_change = now = self._kernel.now
             self._check_at(now if self._ledger.is_settled else now + SETTLE)
 
@@ -95,7 +104,7 @@ class RunEnd:
 
     def _check(self) -> None:
         self._timer, now = None, self._kernel.now
-        if self.expected:
+        if self._expected:
             return
         if self._ledger.is_settled:
             self._stop_unless_observed()
@@ -106,7 +115,7 @@ class RunEnd:
             self._idle_checks = 1 if self._ledger.has_saved_work else self._idle_checks + 1  # as between two checks
             self._ledger.has_saved_work = False
             self._ledger.counted_pods.store_all()
-            until = max(self._expected_changes()) + SETTLE
+            until = max(self._awaited_changes()) + SETTLE
             if until > now and not self._has_horizon:
                 self.warning = self._reason_to_give_up()
             if self.warning is not None:
@@ -127,7 +136,7 @@ class RunEnd:
         is_executing = replica.attempt is not None and ledger.progress.is_executing(replica.attempt.uid)
         return is_executing and ledger.futile_restarts[replica.row] < MAX_FUTILE_RESTARTS
 
-    def _expected_changes(self) -> Iterator[int]:
+    def _awaited_changes(self) -> Iterator[int]:
         """Yield times, past or future, of events after which an unsettled replica may get further."""
         now, ledger = self._kernel.now, self._ledger
         yield self._last_change

@@ -72,6 +72,11 @@ class Texts:
         if len(self._texts) >= _PACKED:
             self._pack()
 
+    def extend_by_array(self, texts: pa.Array) -> None:
+        """Append strings that are packed already."""
+        self._pack()
+        self._packed.append(texts)
+
     def _pack(self) -> None:
         plain = pa.array(self._texts, pa.string())
         self._packed.append(min(plain, pc.run_end_encode(plain), key=pa.Array.get_total_buffer_size))
@@ -123,7 +128,7 @@ class Labels:
 
     def extend_by_position(self, texts: Sequence[str | None], positions: np.ndarray[Any, Any]) -> None:
         """Append ``texts[position]`` for each position."""
-        self.extend(map(texts.__getitem__, positions.tolist()))
+        extend([self.codes], np.array([self._codes[text] for text in texts])[positions])
 
     def fill(self, text: str | None, count: int) -> None:
         """Append ``count`` copies of a value."""
@@ -136,14 +141,18 @@ class Labels:
         self.codes[row] = self._codes[text]
 
     def to_arrow(self, rows: slice = _ALL) -> pa.Array:
-        """Return the column as dictionary<int32, string>."""
-        codes = numbers(self.codes)[rows]
-        texts = pa.array(self._codes.texts, pa.string())
-        return pa.DictionaryArray.from_arrays(pa.array(codes, mask=codes == NEVER), texts)
+        """Return the column as dictionary<int32, string>, with the values in the order of their first rows."""
+        encoded = self._indices(rows).dictionary_encode()
+        texts = pa.array(self._codes.texts, pa.string()).take(encoded.dictionary)
+        return pa.DictionaryArray.from_arrays(encoded.indices, texts)
 
     def to_strings(self, rows: slice = _ALL) -> pa.Array:
         """Return the column as plain strings."""
-        return self.to_arrow(rows).dictionary_decode()
+        return pa.array(self._codes.texts, pa.string()).take(self._indices(rows))
+
+    def _indices(self, rows: slice) -> pa.Array:
+        codes = numbers(self.codes)[rows]
+        return pa.array(codes, mask=codes == NEVER)
 
 
 ROWS = 1 << 14

@@ -13,7 +13,7 @@ from ksched.framework.decide.effects import EffectCounter
 from ksched.runs.feature import Feature
 
 _USUAL_SHARE = 1 / 200
-"""A counted decision takes none of the cheaper routes, and so costs several others."""
+"""Counted pods for each job. Their decisions take none of the cheaper routes, and so cost several others."""
 _MIN_PODS = 32
 _LARGEST_SHARE = 1 / 2
 _SCHEMA = pa.schema(
@@ -21,9 +21,9 @@ _SCHEMA = pa.schema(
 )
 
 
-def sampled_share(pods: int) -> float:
+def sampled_share(pods: int, jobs: int) -> float:
     """Return the share of a run's pods whose decisions are counted."""
-    return min(max(_MIN_PODS / max(pods, 1), _USUAL_SHARE), _LARGEST_SHARE)
+    return min(max(_MIN_PODS, _USUAL_SHARE * jobs) / max(pods, 1), _LARGEST_SHARE)
 
 
 def count_effects(frameworks: Iterable[Framework], share: float) -> None:

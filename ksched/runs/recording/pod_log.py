@@ -93,16 +93,18 @@ class FirstPods(NamedTuple):
 
 
 class FinalPods(NamedTuple):
-    """Columns of pods that either ran to their end or never started. Times are in us or NEVER.
+    """Columns of pods that either ran to their end or never started. Times are in ns or NEVER.
 
-    ``labels``, ``template`` and ``node`` are positions in ``label_sets``, ``templates`` and ``node_names``.
+    ``labels``, ``shape`` and ``node`` are positions in ``label_sets``, the columns by shape and ``node_names``.
+    ``template`` and ``requests`` are by shape, and ``template`` is a position in ``templates``.
     """
 
-    keys: list[str]
-    workloads: list[str]
+    keys: pa.Array
+    workloads: pa.Array
     indexes: Ints
     label_sets: Sequence[Mapping[str, str]]
     labels: Ints
+    shape: Ints
     templates: Sequence[SpecInfo]
     template: Ints
     requests: Mapping[str, Ints]
@@ -110,13 +112,18 @@ class FinalPods(NamedTuple):
     node: Ints
     attempts: Ints
     run_ns: Ints
-    created_us: Ints
-    started_us: Ints
-    ended_us: Ints
-    deleted_us: Ints
+    created_ns: Ints
+    started_ns: Ints
+    ended_ns: Ints
+    deleted_ns: Ints
+    speeds: npt.NDArray[np.float64] | None
+    """The speed of each pod on its node, if speeds differ."""
+    held_back: Mapping[str, list[int]] = {}
+    """The pods that a job policy has never admitted, by the reason."""
+    job_events: pa.Table | None = None
 
     def requested(self) -> Ints:
-        """Return each pod's millicores, bytes and milli-GPUs, int64[pods, 3]."""
+        """Return each shape's millicores, bytes and milli-GPUs, int64[shapes, 3]."""
         gpus = np.array([requested(info)[2] for info in self.templates])[self.template]
         return np.stack([self.requests[CPU], self.requests[MEMORY], gpus], axis=1)
 
@@ -166,6 +173,7 @@ class PodLog:
         self._tried = array("i")
         """Rows in the order in which the scheduler first tried to place them."""
         self._room = 0
+        self._has_only_first_pods = False
         self._row: dict[str, int] = {}
         self.cut_off: set[tuple[str, int]] = set()
         """Workload and index of pods whose run time is censored in the trace."""
@@ -242,42 +250,43 @@ class PodLog:
                 text = _own_labels(labels)
             self._labels.append(text)
 
-    def count_created(self, uid: str) -> None:
-        """Count a pod of a reserved row. Until :meth:`fill`, that has only the reason why the pod waits."""
-        self._row[uid] = self._count
-        self._count += 1
-        self.pending += 1
+    def count(self, created: int, started: int, ended: int) -> None:
+        """Count pods whose rows are reserved, and are written by :meth:`fill`."""
+        self._count += created
+        self.pending += created - started
+        self.running += started - ended
+        self.scheduled += started
 
-    def count_started(self, uid: str) -> None:
-        """Count the binding of such a pod."""
-        del self._row[uid]
-        self._outcome.code("scheduled")
-        self.pending -= 1
-        self.running += 1
-        self.scheduled += 1
+    def follow_attempts(self, pod: PodRow) -> None:
+        """Keep the reason why such a pod finds no node, until :meth:`forget_attempts`."""
+        self._row[pod.uid] = pod.number
+
+    def forget_attempts(self, pod: PodRow) -> None:
+        """Note that it has found one."""
+        self._row.pop(pod.uid, None)
 
     def fill(self, pods: FinalPods) -> None:
         """Fill in the rows of all such pods at once."""
-        self._names.extend(pods.keys)
-        self._workload.extend(pods.workloads)
-        self._job.extend(pods.workloads)
+        self._names.extend_by_array(pods.keys)
+        self._workload.extend_by_array(pods.workloads)
+        self._job.extend_by_array(pods.workloads)
         self._labels.extend_by_position([_own_labels(labels) for labels in pods.label_sets], pods.labels)
         requests = np.array([self._requests_of(info) for info in pods.templates], dtype=np.int64)[pods.template]
         requests[:, :3] = pods.requested()
         requests[:, _Requests._fields.index("disk_b")] = pods.requests[EPHEMERAL_STORAGE]
         self._codes, codes = distinct_rows(requests)
-        extend([self._requests], codes)
+        extend([self._requests], codes[pods.shape])
         extend([self._index], pods.indexes)
-        extend([self._t_create], pods.created_us)
+        extend([self._t_create], pods.created_ns // 1000)
 
         rows = slice(len(pods.keys))
         numbers(self._replica)[rows] = pods.indexes
         numbers(self._attempts)[rows] = pods.attempts
-        numbers(self._t_deleted)[rows] = pods.deleted_us
-        for column in (self._t_scheduled, self._t_running):
-            numbers(column)[rows] = pods.started_us
+        numbers(self._t_deleted)[rows] = pods.deleted_ns // 1000  # NEVER stays NEVER
+        numbers(self._t_scheduled)[rows] = numbers(self._t_running)[rows] = pods.started_ns // 1000
+        ended_us = pods.ended_ns // 1000
         for column in (self._t_finished, self._t_end, self._t_stopped):
-            numbers(column)[rows] = pods.ended_us
+            numbers(column)[rows] = ended_us
 
         ran = np.flatnonzero(pods.node != NEVER)
         if len(ran):
@@ -285,6 +294,10 @@ class PodLog:
             numbers(self._outcome.codes)[ran] = self._outcome.code("scheduled")
             numbers(self._reason.codes)[ran] = NEVER
             numbers(self._useful_ns)[ran] = pods.run_ns[ran]
+        for reason, waiting in pods.held_back.items():
+            numbers(self._outcome.codes)[waiting] = self._outcome.code("unschedulable")
+            numbers(self._reason.codes)[waiting] = self._reason.code(reason)
+        self._has_only_first_pods = True
 
     def reserve(self, count: int) -> None:
         """Make room for so many rows in all."""
@@ -499,6 +512,8 @@ class PodLog:
 
     def _incarnations(self) -> Ints:
         """Count, for each pod, the earlier pods of its workload and index."""
+        if self._has_only_first_pods:
+            return np.zeros(len(self), dtype=np.int64)
         self._write()
         return Groups.of(self._workload.to_arrow(), numbers(self._index).astype(np.int64)).ranks()
 

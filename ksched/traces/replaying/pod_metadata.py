@@ -79,10 +79,20 @@ class PodMetadata:
         self._gang_min = least if mode != "inflate" and (least > 1).any() else None
         self._limits = node_limits(trace) * (mode != "inflate")
 
-    @property
-    def has_gangs(self) -> bool:
-        """Whether the pods of any workload start together."""
-        return self._gang_min is not None
+    def gang_min(self, workloads: Rows) -> Rows:
+        """Return how many pods of some workloads start together."""
+        return np.ones_like(workloads) if self._gang_min is None else self._gang_min[workloads]
+
+    def seconds(self, key: str, workloads: Rows) -> Array:
+        """Return the time in an annotation of some workloads' pods; infinite where they lack it."""
+        for name, times, known in self._times:
+            if name == key:
+                return np.where(known[workloads], times[workloads] / 1e6, np.inf)
+        return np.full(len(workloads), np.inf)
+
+    def models(self, workloads: Rows) -> Rows:
+        """Return a number for the model of each of some workloads."""
+        return np.zeros_like(workloads) if self._models is None else self._models.codes[workloads]
 
     def of_many(self, workloads: Rows, names: Sequence[str]) -> list[tuple[dict[str, str], dict[str, str]]]:
         """Return the labels and annotations of the pods of the ``workloads`` with these ``names``.

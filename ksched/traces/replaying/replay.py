@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
-from itertools import chain, pairwise
+from itertools import chain, compress, pairwise
 from typing import Any, Literal, NamedTuple
 
 import numpy as np
@@ -176,10 +176,11 @@ OrderFunction = Callable[[InflateProblem, int], Order]
 
 
 class PlainJobs(NamedTuple):
-    """The arrivals of a replay as columns, if each is a whole job with run times that is no gang and waits for none.
+    """The arrivals of a replay as columns, if each is a whole job with run times that waits for none.
 
-    ``names``, ``submit_ns``, ``sizes`` and ``labels`` (positions in ``label_sets``) are by job. The others are by pod:
-    its job, its index in that, its row in the trace's pods, and its run time.
+    ``names``, ``submit_ns``, ``sizes``, ``labels`` (positions in ``label_sets``), ``is_gang`` and ``workloads``
+    (rows of the trace, as ``metadata`` takes them) are by job. The others are by pod: its job, its index in that, its
+    row in the trace's pods, and its run time. A gang needs all its pods to start.
     """
 
     names: list[str]
@@ -192,6 +193,9 @@ class PlainJobs(NamedTuple):
     rows: Array
     run_ns: Array
     is_bare: bool
+    is_gang: Array
+    workloads: Array
+    metadata: PodMetadata
 
     def of_jobs(self, jobs: Array) -> PlainJobs:
         """Select the jobs at some ascending positions."""
@@ -201,6 +205,8 @@ class PlainJobs(NamedTuple):
             submit_ns=self.submit_ns[jobs],
             sizes=self.sizes[jobs],
             labels=self.labels[jobs],
+            is_gang=self.is_gang[jobs],
+            workloads=self.workloads[jobs],
             job=jobs.searchsorted(self.job[pods]),
             indexes=self.indexes[pods],
             rows=self.rows[pods],
@@ -249,6 +255,8 @@ class Replay:
     owners: tuple[KubeObject, ...] = ()
     part: Callable[[slice], list[Arrival]] = _no_part
     plain_jobs: Callable[[], PlainJobs | None] = lambda: None
+    estimates_s: Callable[[PlainJobs], Array] = lambda plain: np.full(len(plain.rows), np.inf)
+    """Returns the estimated run time of each of their pods."""
     demands: Callable[[], Demands | None] = lambda: None
 
     def __len__(self) -> int:
@@ -694,28 +702,31 @@ class _Submissions:
         return self._arrivals(chunk, self._templates(chunk, bare=bare), rows=rows)
 
     def plain_jobs(self, *, bare: bool) -> PlainJobs | None:
-        """Return the arrivals as columns; None unless each is a whole job that is no gang, with names of its own."""
+        """Return the arrivals as columns; None unless each is a whole job with names of its own."""
         work = self.work
-        if work.origins is not None or self._nodes or self.dependencies.after or work.metadata.has_gangs:
+        if work.origins is not None or self._nodes or self.dependencies.after:
             return None
         if self._censored.any() or not self._completes.all() or node_limits(work.trace).any():
             return None
         names = work.workload_names(self._workload)
         sizes = self._stop - self._start
+        gang_min = work.metadata.gang_min(self._workload)
+        is_gang = gang_min > 1
+        if (gang_min != sizes)[is_gang].any():
+            return None
         job = np.repeat(np.arange(len(self)), sizes)
-        indexes = Groups(job, len(self)).ranks()
+        indexes = np.arange(len(job)) - (sizes.cumsum() - sizes)[job]
         members = self._start[job] + indexes
         rows = work.rows[self._members[members]]
-        unique_names = list(names)
         if bare:  # such pods keep their indexes, and are named by them
-            is_indexed = sizes[job] > 1
-            indexes = np.where(is_indexed, work.index[rows], 0)
-            named = zip(job[is_indexed].tolist(), indexes[is_indexed].tolist(), strict=True)
-            unique_names += [f"{names[number]}-{index}" for number, index in named]
-        if len(set(unique_names)) < len(unique_names):
+            indexes = np.where(sizes[job] > 1, work.index[rows], 0)
+        if len(set(names)) < len(names) or (bare and _is_named_like_a_pod(names, sizes)):
             return None
         labels, label_sets = work.metadata.label_sets(self._workload)
-        return PlainJobs(names, self._time, sizes, labels, label_sets, job, indexes, rows, self._run[members], bare)
+        of_pods = job, indexes, rows, self._run[members]
+        return PlainJobs(
+            names, self._time, sizes, labels, label_sets, *of_pods, bare, is_gang, self._workload, work.metadata
+        )
 
     def _arrivals(self, chunk: slice, contents: _Contents, *, rows: bool) -> list[Arrival]:
         arrivals, after = [], self.dependencies.after
@@ -760,6 +771,14 @@ class _Submissions:
                 written[COMPLETION_INDEX] = str(indexes[0])  # so that it has the same position in every pod's map
             pods = PodRows(RowMetadata(labels, written), work.spec(shape, is_service), is_bare, indexes)
             yield name, pods, is_service, origin
+
+
+def _is_named_like_a_pod(names: list[str], sizes: Array) -> bool:
+    """Return whether a bare pod of one job may have the name of another job, such as ``a-1``."""
+    indexed = set(compress(names, (sizes > 1).tolist()))
+    if not indexed:
+        return False
+    return any(job in indexed and index.isdigit() for job, _, index in (name.rpartition("-") for name in names))
 
 
 def _as_objects(name: str, pods: PodRows, size: int, is_service: bool, origin: Origin | None) -> tuple[Any, ...]:

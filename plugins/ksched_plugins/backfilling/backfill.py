@@ -9,19 +9,17 @@ System, 1995), with one for every job conservative backfilling, both as in Mu'al
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+from math import inf
 from typing import Any
 
-import numpy as np
 from pydantic import Field
 
 from ksched.errors import InputError
 from ksched.framework import JobPlan, JobTable
 from ksched.framework.protocols import has_method, is_shipped
 from ksched.tables import NodeView
-from ksched.tables.arrays import BoolArray, IntArray
-from ksched_plugins.backfilling.bookings import Booking, Bookings
-from ksched_plugins.backfilling.conservative import Conservative, basis_of
+from ksched_plugins.backfilling.conservative import Conservative
+from ksched_plugins.backfilling.easy import Easy
 from ksched_plugins.plugin_args import PluginArgs
 
 
@@ -58,8 +56,9 @@ class Backfill:
     def __init__(self, args: BackfillArgs) -> None:
         self.batch_size = args.batch_size
         self._reservations = args.reservations
-        self._conservative = Conservative()
-        self._earlier: dict[Hashable, Booking] = {}
+        self._conservative = Conservative(inf if args.reservations is None else args.reservations)
+        self._easy = Easy(reserves=args.reservations == 1)
+        self._only_starts = is_shipped(self)
 
     @property
     def holds_reservations(self) -> bool:
@@ -72,47 +71,15 @@ class Backfill:
         return self._reservations != 0
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
-        if self._reservations is None:
+        if self._reservations is None or self._reservations > 1:
             self._conservative.plan(plan, jobs)
             return
-        plan.only_starts += is_shipped(self)
-        plan.fill(plan.order, head_of_line=True)
-        waiting = plan.order[plan.waiting[plan.order]]
-        if len(waiting) and np.count_nonzero(fitting := plan.may_fit_on_nodes(waiting)):
-            if not plan.changes:
-                self._easy(plan, jobs, waiting, fitting, self._reservations)
-            plan.repeat()  # the timeline needs to know where the scores have placed the jobs that start
-
-    def _easy(self, plan: JobPlan, jobs: JobTable, waiting: IntArray, fitting: BoolArray, reservations: int) -> None:
-        """Reserve for the first jobs, and start those of the other ``fitting`` ones that delay none of them."""
-        bookings = Bookings(plan, jobs)
-        bookings.load({})
-        basis = basis_of(plan, bookings)
-        # Several reservations keep their nodes from plan to plan, or one could take those of another.
-        promised: dict[Hashable, Booking] = {}
-        first = 0
-        while len(promised) < reservations and first < len(waiting):
-            row = waiting.item(first)
-            if fitting.item(first) and bookings.start_beside(row):
-                return
-            key = (basis, jobs.id.item(row), jobs.shape.item(row), bookings.missing.item(row))
-            if booking := bookings.reserve(row, later=True, earlier=self._earlier.get(key)):
-                promised[key] = booking
-            first += 1
-        rest = waiting[first:][fitting[first:]]
-        start = bookings.start_instead if reservations == 1 else bookings.start_beside
-        rest = rest[bookings.leave_enough(rest)]
-        while len(rest):
-            row = rest.item(0)
-            rest = rest[1:]
-            overlaps = bookings.overlaps(row)
-            if overlaps and plan.changes:  # the timeline lacks the jobs that this plan has started
-                break
-            if not start(row):
-                rest = rest[~bookings.need_more(rest, row)]
-            elif overlaps:
-                break
-            elif len(rest):
-                rest = rest[plan.may_fit_on_nodes(rest)]
-        if reservations > 1 and plan.changes:
-            self._earlier = promised
+        plan.only_starts += self._only_starts
+        plan.fill_in_order(head_of_line=True)
+        room = plan.planner.room
+        if not (room.fitting & room.wanted or plan.has_exceptions):
+            return
+        if plan.changes:
+            plan.repeat()  # a reservation needs to know where the jobs that start have landed
+        else:
+            self._easy.backfill(plan)

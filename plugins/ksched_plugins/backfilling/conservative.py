@@ -1,4 +1,4 @@
-"""Conservative backfilling: every waiting job has a reservation, which later jobs never delay."""
+"""Conservative backfilling: each waiting job, or each of the first few, has a reservation that later ones keep."""
 
 from __future__ import annotations
 
@@ -11,23 +11,25 @@ from ksched.framework import JobPlan, JobTable
 from ksched.framework.jobs.capacity import OnDevices
 from ksched.tables import NODE
 from ksched.tables.arrays import IntArray
-from ksched_plugins.backfilling.bookings import US, Booking, Bookings
+from ksched_plugins.backfilling.bookings import Booking, Bookings
+from ksched_plugins.backfilling.places import US
 
 
-def basis_of(plan: JobPlan, bookings: Bookings) -> Hashable:
+def _basis_of(plan: JobPlan, bookings: Bookings) -> Hashable:
     """Return what bookings are expressed in. When it changes, they have to be made again."""
     capacity = plan.capacity
     return capacity.table.logs[NODE].position, capacity.resources, capacity.shares_gpus, bookings.is_pool
 
 
 class Conservative:
-    """The reservations of one scheduler, from one plan to the next.
+    """The reservations of one scheduler, from one plan to the next. There are at most ``depth`` of them.
 
     Attributes:
         promised: By the job's id.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, depth: float = inf) -> None:
+        self._depth = depth
         self.promised: dict[int, Booking] = {}
         self._basis: Hashable = None
         self._node_names: list[str] = []
@@ -76,8 +78,11 @@ class Conservative:
         else:
             moving = waiting[~np.isfinite(starts[waiting])]
         arrivals = set(waiting[is_new].tolist())
-        for row in moving.tolist():
+        for position, row in enumerate(moving.tolist()):
             before = bookings.by_row.get(row)
+            if before is None and len(bookings.by_row) >= self._depth:
+                starts[[other for other in moving[position:].tolist() if other not in bookings.by_row]] = nan
+                break
             booking = bookings.reserve(row)
             starts[row] = inf if booking is None else booking.start
             self._may_move |= before is not None and booking is not before
@@ -93,8 +98,11 @@ class Conservative:
             bookings.cancel(row)
             if self._start_or_postpone(plan, bookings, row):
                 return
+        unreserved = waiting[np.isnan(starts[waiting])]
+        if len(unreserved) and bookings.start_one_of(unreserved):
+            return
         if not bookings.has_overrun:  # otherwise reservations slip until that job ends
-            plan.wake_at(starts[waiting].min() / US)
+            plan.wake_at(np.nanmin(starts[waiting]) / US)
 
     @staticmethod
     def _start_ahead_of(plan: JobPlan, first_reserved: int) -> bool:
@@ -126,7 +134,7 @@ class Conservative:
         kept = {
             row: self.promised[ids[row]] for row in waiting[is_valid[waiting]].tolist() if ids[row] in self.promised
         }
-        basis = basis_of(plan, bookings)
+        basis = _basis_of(plan, bookings)
         has_changed = basis != self._basis
         if has_changed:
             self._renew(plan, bookings, kept)

@@ -50,7 +50,6 @@ class FirstFit:
     def __init__(self, args: FirstFitArgs | None = None) -> None:
         self._is_graded = args is not None and args.graded
         self._is_by_name = args is None or args.order == "name"
-        self.prefers_first_name = self._is_by_name
         self.follows_node_order = not self._is_by_name
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:

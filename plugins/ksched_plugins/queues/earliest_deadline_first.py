@@ -5,6 +5,7 @@ from __future__ import annotations
 from math import inf
 
 from ksched.framework import JobPlan, JobTable
+from ksched.framework.jobs.columns import Row
 from ksched.tables import PodView
 from ksched.tables.arrays import FloatArray
 from ksched_plugins.queues.job_order import JobOrder
@@ -24,3 +25,6 @@ class EarliestDeadlineFirst(JobOrder):
 
     def _rank_column(self, plan: JobPlan, jobs: JobTable) -> FloatArray:
         return jobs.deadline_s
+
+    def _rank_job(self, job: Row) -> float:
+        return job.due_s

@@ -5,7 +5,8 @@ from __future__ import annotations
 import numpy as np
 
 from ksched.framework import JobPlan, JobTable
-from ksched.tables import NodeView, PodView
+from ksched.framework.jobs.columns import Row
+from ksched.tables import PodView
 from ksched.tables.arrays import FloatArray
 from ksched_plugins.queues.job_order import JobOrder
 
@@ -26,7 +27,5 @@ class Fifo(JobOrder):
     def _rank_column(self, plan: JobPlan, jobs: JobTable) -> FloatArray:
         return np.zeros(len(jobs))
 
-    def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
-        super().plan_jobs(plan, jobs, nodes)
-        if plan.blocked is not None and type(self) is Fifo:  # a subclass may rank new jobs first
-            plan.blocked_priority = jobs.priority.item(plan.blocked)
+    def _rank_job(self, job: Row) -> float:
+        return 0.0

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any, ClassVar
 
 import numpy as np
 from pydantic import Field
 
+from ksched.common.first_use import OnFirstUse
 from ksched.framework import JobPlan, JobTable
 from ksched.framework.diagnostics.plugin_watch import observe_rank
+from ksched.framework.jobs.columns import Row
 from ksched.framework.protocols import is_shipped
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, FloatArray, IntArray
@@ -34,6 +37,9 @@ class JobOrder:
     Args: ClassVar[type[OrderArgs]] = OrderArgs
     order_changes = False
     saves_work = False
+    _rank_job: Callable[[Row], float] | None = None
+    """Returns :meth:`rank` of a waiting job from its row, for a standing order. It is not used for subclasses."""
+    _ranks_by_estimates = False
 
     def __init_subclass__(cls, **keywords: Any) -> None:
         super().__init_subclass__(**keywords)
@@ -47,6 +53,10 @@ class JobOrder:
         """Whether the policy blocks or preempts jobs, for which it has to know all of them."""
         return self._args.head_of_line or self._args.preempt
 
+    @OnFirstUse
+    def _only_starts(self) -> bool:
+        return is_shipped(self) and not (self._args.preempt or self.order_changes)
+
     def rank(self, pod: PodView, ran_s: float) -> float:
         """Return the job's rank, smallest first; ``ran_s`` is its run time over all attempts."""
         raise NotImplementedError
@@ -56,7 +66,13 @@ class JobOrder:
         return None
 
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
-        plan.only_starts += is_shipped(self) and not (self._args.preempt or self.order_changes)
+        if self._only_starts:
+            plan.only_starts += 1
+            if self._rank_job is not None and plan.follow_ranks(self._rank_job):
+                if self._ranks_by_estimates:
+                    plan.planner.store.read_estimates()
+                plan.fill_in_order(False, self._args.head_of_line)
+                return
         if np.count_nonzero(plan.waiting):
             ranks = self._job_ranks(plan, jobs)
             wins_ties = jobs.running

@@ -9,6 +9,7 @@ import numpy as np
 from pydantic import Field
 
 from ksched.framework import JobPlan, JobTable
+from ksched.framework.jobs.columns import Row
 from ksched.objects.wellknown import ESTIMATED_RUN
 from ksched.tables import PodView
 from ksched.tables.arrays import FloatArray
@@ -35,6 +36,7 @@ class ShortestJobFirst(JobOrder):
 
     name = "ShortestJobFirst"
     Args = ShortestJobFirstArgs
+    _ranks_by_estimates = True
 
     def __init__(self, args: ShortestJobFirstArgs) -> None:
         super().__init__(args)
@@ -57,3 +59,7 @@ class ShortestJobFirst(JobOrder):
     def _rank_column(self, plan: JobPlan, jobs: JobTable) -> FloatArray:
         left = jobs.left_s.copy()
         return np.multiply(left, job_sizes(plan, jobs), out=left, where=left < inf) if self._by_service else left
+
+    def _rank_job(self, job: Row) -> float:
+        left_s = max(job.expected_s - job.done_s, 0)
+        return left_s * job_size(job.template) if self._by_service and left_s < inf else left_s

@@ -132,7 +132,7 @@ def test_jobs_of_many_pods_are_backfilled_as_a_whole(tmp_path):
 def test_skipping_plans_while_no_job_fits_changes_no_start(tmp_path, monkeypatch, gangs):
     def counted(folder):
         folder.mkdir()
-        with patch.object(Planner, "plan", autospec=True, side_effect=Planner.plan) as plan:
+        with patch.object(Planner, "call_policies", autospec=True, side_effect=Planner.call_policies) as plan:
             return simulated(folder, drawn(3), 1, 1, nodes=5 if gangs else 1, gangs=gangs), plan.call_count
 
     starts, plans = counted(tmp_path / "skipping")

@@ -11,6 +11,7 @@ import pytest
 
 import ksched
 from ksched_plugins.backfilling.bookings import Bookings
+from ksched_plugins.backfilling.easy import Easy
 
 pytestmark = pytest.mark.slow
 
@@ -108,7 +109,7 @@ def test_a_job_is_backfilled_only_if_it_ends_in_time_on_the_free_node(reservatio
 
 @pytest.mark.sample(6)
 @pytest.mark.parametrize("seed", range(30))
-@pytest.mark.parametrize("reservations", [1, None])
+@pytest.mark.parametrize("reservations", [1, 3, None])
 def test_with_exact_estimates_no_job_starts_after_its_first_reservation(reservations, seed):
     rng = np.random.default_rng(seed)
     names = [f"j{number}" for number in range(50)]
@@ -124,14 +125,20 @@ def test_with_exact_estimates_no_job_starts_after_its_first_reservation(reservat
         nodes["speed"] = rng.choice([0.3, 0.7, 1, 1.5, 3], 4, replace=False)
     promised = {}
     book = Bookings.book
+    reserve = Easy._reserve
 
     def noting(bookings, row, booking):
         promised.setdefault(bookings._jobs.pod(row).job, booking.start)
         book(bookings, row, booking)
 
+    def noting_easy(easy, plan, head, now_us):
+        reservation = reserve(easy, plan, head, now_us)
+        promised.setdefault(head.template.job, reservation.time_us)
+        return reservation
+
     policy = {"plugins": ["Backfill"], "args": {"Backfill": {"reservations": reservations}}}
     keys = {"run_time": {"gangs": "lockstep"}} if seed % 3 else {}
-    with patch.object(Bookings, "book", noting):
+    with patch.object(Bookings, "book", noting), patch.object(Easy, "_reserve", noting_easy):
         table = evaluate(policy, jobs, nodes, reading=reading, **keys).table("jobs")
     assert (table["state"] == "completed").all()
     assert not table["t_start_us"].is_monotonic_increasing, "some jobs are backfilled"

@@ -313,17 +313,6 @@ class Work:
             self._job_speeds.pop(run.gang, None)
             self._keep_step(run.gang)
 
-    def undisturbed_ns(self, pod: PodView, run_ns: int) -> int:
-        """Return how long a bound pod runs, under a model that reads only its identity and its node."""
-        pace = round(self._speed_alone(pod) * UNIT)
-        return (2 * run_ns * UNIT + pace) // (2 * pace)  # the nearest ns
-
-    def end_undisturbed(self, pod: PodView, run_ns: int, began: int) -> None:
-        """Report that such a pod has done its work."""
-        ran = Ran(pod, pod.node_name, began, self._kernel.now, run_ns, self._speed_alone(pod))
-        for listener in self.on_stop:
-            listener(ran)
-
     def at_full_speed(self, pod: Pod, duration_ns: int) -> int:
         """Return the work that a pod does on its node in a duration that a user gave, as between checkpoints."""
         if self._full_speed is None or not duration_ns or not pod.spec.node_name:
@@ -336,9 +325,6 @@ class Work:
         """Return the speeds that some pods would have if they shared a node."""
         machine = Machine(node, pods)
         return [self._asked(pod, machine, pods[:place] + pods[place + 1 :]) for place, pod in enumerate(pods)]
-
-    def _speed_alone(self, pod: Any) -> float:
-        return self._asked(pod, self._machine(pod.node_name, []), [])
 
     def follow(self, usage: Usage) -> None:
         """Recompute speeds whenever replayed usage changes in a way that the model can notice."""
@@ -461,6 +447,12 @@ class Work:
         ran = Ran(run.view, run.node, run.began, now, _ns(run.clock - run.begin_clock), alone, added)
         for listener in self.on_stop:
             listener(ran)
+
+
+def duration_ns(work_ns: int, speed: float) -> int:
+    """Return how long some work takes at one speed."""
+    pace = round(speed * UNIT)
+    return (2 * work_ns * UNIT + pace) // (2 * pace)  # the nearest ns
 
 
 def _ns(clock: int) -> int:

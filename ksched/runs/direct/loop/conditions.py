@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from ksched.cluster.controllers.config import MAX_PODS_PER_SYNC
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.framework import Framework
+from ksched.framework.jobs.capacity import needs_other_filters
 from ksched.framework.protocols import POINTS
 from ksched.framework.shortcuts import PLAIN_VARIABLE, Shortcut
 from ksched.objects import Node, PriorityClass
@@ -21,6 +22,10 @@ from ksched.runs.source import Source
 from ksched.tables import WHOLE, PodView
 from ksched.traces.times import observed_span
 
+_NOT_PLAIN = (
+    "a gang has unequal or optional pods, or a job has no run time, no name of its own, a dependency or an image"
+)
+
 
 def table_jobs(cluster: DirectCluster, recorder: Recorder, source: Source) -> TableJobs:
     """Return the jobs of a run as columns. Raise LeavesTableLoop if it needs more than the loop."""
@@ -29,7 +34,9 @@ def table_jobs(cluster: DirectCluster, recorder: Recorder, source: Source) -> Ta
     _require(_policy_reasons(cluster.scheduler))
     plain = source.replay.plain_jobs()
     if plain is None or any(POD_GROUP_LABEL in labels for labels in plain.label_sets):
-        raise LeavesTableLoop("a job is a gang, or has no run time, no name of its own, a dependency or an image")
+        raise LeavesTableLoop(_NOT_PLAIN)
+    if plain.is_gang.any() and cluster.scheduler.jobs is None:
+        raise LeavesTableLoop("gangs wait in the scheduling queue, since there is no job policy")
     if plain.sizes.max() > MAX_PODS_PER_SYNC and not plain.is_bare:
         raise LeavesTableLoop("a Job has more pods than its controller creates at once")
     jobs = TableJobs(cluster, source.replay, plain)
@@ -82,6 +89,8 @@ def _policy_reasons(scheduler: Scheduler) -> Iterator[str]:
         planner = scheduler.jobs.planner
         if not planner.allocates or any(policy.reads_completed_jobs for policy in planner.policies):
             yield "a job policy only admits jobs, or reads the completed ones"
+        if any(policy.restricts_nodes and policy.job_stage == "admit" for policy in planner.policies):
+            yield "a job policy may require labels of a job's nodes"
     yield from _plugin_reasons(framework)
 
 
@@ -93,6 +102,8 @@ def _plugin_reasons(framework: Framework) -> Iterator[str]:
         if not (plugin.is_shipped and plugin.skips_hopeless_groups):
             yield f"{plugin.name} has {POINTS['postFilter']}"
     for plugin in framework.records.values():
+        if plugin.only_gangs and not plugin.passes_whole_gangs:
+            yield f"{plugin.name} follows gangs"
         if plugin.may_skip_by_amounts or (plugin.hooks & {"pod_gone", "pod_ended"} and not plugin.only_gangs):
             yield f"{plugin.name} skips pods, or follows those that end"
     for plugin in resource_filter(framework)[1]:
@@ -114,7 +125,7 @@ def _job_reasons(cluster: DirectCluster, jobs: TableJobs) -> Iterator[str]:
 def _template_reasons(framework: Framework, pod: PodView) -> Iterator[str]:
     if pod.scheduler_name != framework.profile.scheduler_name:
         yield "pods name another scheduler"
-    if pod.host_ports or pod.info.pod_affinity or pod.spec.topology_spread_constraints or pod.info.volumes:
+    if needs_other_filters(pod):
         yield "pods have host ports, volumes or rules about other pods"
     if pod.gpu is not None and pod.gpu.milli < WHOLE:
         yield "pods share GPUs"

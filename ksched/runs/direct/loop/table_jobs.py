@@ -6,15 +6,17 @@ annotations and objects are built only if a plugin reads them.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
-from itertools import islice, pairwise
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
 
+from ksched.cluster.kubelet.execution.work import duration_ns
 from ksched.common.accounting.arrays import Groups
+from ksched.common.first_use import OnFirstUse
 from ksched.framework import Framework
 from ksched.framework.cycle import first_tie_breaks
 from ksched.framework.decide.plain import PlainEvaluation
@@ -25,13 +27,14 @@ from ksched.objects.spec_templates import with_amounts
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
 from ksched.runs.direct.bypass import route_through
 from ksched.runs.direct.jobs import TraceJob
-from ksched.runs.direct.omitted import LeavesTableLoop
-from ksched.runs.direct.pod_row import Admitted, OnFirstUse, PodRow, Submission
+from ksched.runs.direct.omitted import LeavesTableLoop, leave_table_loop
+from ksched.runs.direct.pod_row import Admitted, PodRow, Submission
 from ksched.runs.recording.columns import NEVER
 from ksched.runs.recording.pod_log import FinalPods
 from ksched.tables import USAGE, Memo, PodView, SpecInfo
-from ksched.tables.arrays import BoolArray, Int64Array, IntArray
+from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray
 from ksched.tables.pod_view import LazySpecInfo
+from ksched.tables.run_times import annotated_speed, pace_on
 from ksched.traces.replaying.replay import Arrival, PlainJobs, Replay
 from ksched.traces.replaying.specs import shapes_of
 
@@ -67,18 +70,24 @@ class TableJobs:
         self._cluster = cluster
         self._table = self.framework.table
         self._replay = replay
-        self._plain = plain
+        self.plain = plain
         self._shapes = shapes_of(cluster.setup.trace())
-        self._shape = self._shapes.code[plain.rows]
+        self.shape = self._shapes.code[plain.rows]
         self._infos: Memo[int, SpecInfo] = Memo()
-        self._keys: list[str] = []
+        self.has_speeds = cluster.processes.work is not None
+        self._node_speeds: list[float] | None = None
+        """Those of all pods, unless a pod has its own."""
+        self._speeds = np.ones(self.pod_count if self.has_speeds else 0)
+        run_times = self._table.run_times
+        if run_times is not None and run_times.depends_only_on_node:
+            self._node_speeds = list(map(annotated_speed, self._table.nodes))
         self._arrivals: dict[int, Arrival] = {}
         self._arrivals_read = 0
         self._arrivals_built = 0
 
-        used, firsts = np.unique(self._shapes.template[self._shape], return_index=True)
+        used, firsts = np.unique(self._shapes.template[self.shape], return_index=True)
         self._template_of_shape = used.searchsorted(self._shapes.template)
-        self._template = self._template_of_shape[self._shape]
+        self._template = self._template_of_shape[self.shape]
         self._allowed = np.zeros((len(firsts), self._table.n), dtype=np.bool_)
         """By template and node: whether selectors and taints allow it."""
         self.templates = [self._read_template(number, job) for number, job in enumerate(plain.job[firsts].tolist())]
@@ -87,7 +96,6 @@ class TableJobs:
         requested = {name for template in self.templates for name in template.admitted.info.requests}
         names = {CPU, MEMORY, EPHEMERAL_STORAGE, *requested}
         self._shape_requests = {name: self._shapes.requests(name) for name in sorted(names)}
-        self._requests = {name: amounts[self._shape] for name, amounts in self._shape_requests.items()}
         resources = (PODS, *sorted(requested & set().union(*(one.resources for one in self.templates))))
         self._needs = np.stack([self._needed(name) for name in resources])
         """By resource and pod."""
@@ -130,7 +138,7 @@ class TableJobs:
         if resource == PODS:
             return np.ones(self.pod_count, dtype=np.int64)
         is_checked = np.array([resource in template.resources for template in self.templates])
-        return np.where(is_checked[self._template], self._requests[resource], 0)
+        return np.where(is_checked[self._template], self._shape_requests[resource][self.shape], 0)
 
     # -- resources ------------------------------------------------------------------------------------------
 
@@ -156,45 +164,86 @@ class TableJobs:
         fits &= allowed if len(allowed) == 1 else allowed[self._template[pods]]
         return fits
 
+    def add_to_table(self, pod: TablePod, row: int, devices: tuple[int, ...] | None = None) -> None:
+        """Count a pod on a node. Unless a plugin has chosen ``devices``, it gets the first free GPUs."""
+        if devices is None and pod.gpu is not None:  # or the table would read the pod's annotations
+            devices = self._table.devices.fullest_fitting(row, pod.gpu)
+        self._table.add_pod(pod, self._table.node_names[row], devices)
+
+    # -- times ----------------------------------------------------------------------------------------------
+
+    def estimates_s(self) -> FloatArray:
+        """Return the estimated run time of each pod; infinite if it has none."""
+        return self._replay.estimates_s(self.plain)
+
+    def speed(self, number: int, row: int) -> float:
+        """Return the speed of a pod on a node, where speeds differ."""
+        if self._node_speeds is not None:
+            return self._node_speeds[row]
+        return pace_on(self.pod(number), self._table.nodes[row]).speed
+
+    def slowest_speed(self, number: int, rows: list[int]) -> float:
+        """Return the least speed of a pod on some nodes."""
+        return min([self.speed(number, row) for row in set(rows)]) if self.has_speeds else 1.0
+
+    def duration_ns(self, number: int, row: int) -> int:
+        """Return how long a pod runs on the node on which it starts."""
+        run_ns: int = self.run_ns.item(number)
+        if not self.has_speeds:
+            return run_ns
+        speed = self._speeds[number] = self.speed(number, row)
+        if not speed:
+            leave_table_loop("a pod has no speed on its node")
+        return duration_ns(run_ns, speed)
+
     # -- the pods' views ------------------------------------------------------------------------------------
 
-    def pods_by_job(self) -> Iterator[list[TablePod]]:
-        """Yield the views of each job's pods, named as the api-server would."""
-        plain = self._plain
+    def name_pods(self) -> None:
+        """Give all pods their names and uids as the api-server would, and draw their first tie-breaks."""
+        plain = self.plain
         names = self._cluster.api.names
-        columns = self._pod_columns()
-        for job, (workload, size) in enumerate(zip(plain.names, plain.sizes.tolist(), strict=True)):
-            owner_uid = None if plain.is_bare else names.uid()
-            created_ns = self.submit_ns.item(job)
-            pods = []
-            for number, template, info, index, tie_break in islice(columns, size):
-                name = f"{workload}-{index}" if size > 1 else workload
-                if not plain.is_bare:
-                    name = names.generate(f"{name}-")
-                pod = TablePod(self, number, info, workload, name, names.uid())
-                pod.template = self.templates[template]
-                pod.owner_uid = owner_uid
-                pod.index = index
-                pod.created_ns = created_ns
-                pod.first_tie_break = tie_break
-                self._keys.append(pod.key)
-                pods.append(pod)
-            yield pods
+        self._workloads = pa.array(plain.names, pa.string()).take(plain.job)
+        indexed = pc.binary_join_element_wise(self._workloads, pa.array(plain.indexes).cast(pa.string()), "-")
+        self._names = pc.if_else(plain.sizes[plain.job] > 1, indexed, self._workloads)
+        if not plain.is_bare:
+            self._names = names.generate_all(pc.binary_join_element_wise(self._names, "", "-"))
+        self._first_uid = names.take_uids(self.pod_count + (0 if plain.is_bare else len(plain.names)))
+        self.tie_breaks = first_tie_breaks(self._cluster.seed, plain.names, plain.sizes, plain.indexes)
+        # Single items are read faster from these.
+        self._shape_of = self.shape.data
+        self._template_of = self._template.data
+        self._job_of = plain.job.data
+        self._index_of = plain.indexes.data
+        self._tie_break_of = self.tie_breaks.data
+        self._is_gang = plain.is_gang.data
 
-    def _pod_columns(self) -> Iterator[tuple[int, int, SpecInfo, int, int]]:
-        """Yield each pod's number, template, spec, index and first tie-break. They are read in blocks."""
-        plain = self._plain
-        for first, end in pairwise([*range(0, self.pod_count, _PODS_AT_ONCE), self.pod_count]):
-            block = slice(first, end)
-            indexes = plain.indexes[block].tolist()
-            workloads = [plain.names[job] for job in plain.job[block].tolist()]
-            tie_breaks = first_tie_breaks(self._cluster.seed, workloads, list(zip(indexes)))
-            templates = self._template[block].tolist()
-            yield from zip(range(first, end), templates, self._read_infos(block), indexes, tie_breaks, strict=True)
+    def pod(self, number: int) -> TablePod:
+        """Build the view of a pod."""
+        shape = self._shape_of[number]
+        if shape not in self._infos:
+            self._read_infos(slice(number, number + _PODS_AT_ONCE))
+        job = self._job_of[number]
+        pod = TablePod(self, number, self._infos[shape], self.plain.names[job], self._uid(number, job))
+        pod.template = self.templates[self._template_of[number]]
+        pod.index = self._index_of[number]
+        pod.first_tie_break = self._tie_break_of[number]
+        if self._is_gang[job]:
+            pod.gang = pod.workload
+            pod.gang_min = self.plain.sizes.item(job)
+        return pod
 
-    def _read_infos(self, block: slice) -> list[SpecInfo]:
-        """Return the compiled spec of each pod of a block. Pods with equal amounts share theirs."""
-        shapes = self._shape[block].tolist()
+    def _uid(self, number: int, job: int) -> str:
+        owners = 0 if self.plain.is_bare else job + 1  # a Job takes its uid before its pods
+        return self._cluster.api.names.uid_of(self._first_uid + number + owners)
+
+    def name(self, pod: TablePod) -> str:
+        """Return a pod's name."""
+        name: str = self._names[pod.number].as_py()
+        return name
+
+    def _read_infos(self, block: slice) -> None:
+        """Compile the specs of a block of pods. Pods with equal amounts share theirs."""
+        shapes = self.shape[block].tolist()
         infos = {shape: self._infos[shape] for shape in shapes if shape in self._infos}
         new = np.array(sorted(set(shapes) - infos.keys()), dtype=np.intp)
         of_new = self._template_of_shape[new]
@@ -202,7 +251,6 @@ class TableJobs:
             members = new[of_new == number]
             infos.update(zip(members.tolist(), self._new_infos(self.templates[number], members), strict=True))
         self._infos.store(list(infos), infos.values())
-        return [infos[shape] for shape in shapes]
 
     def _new_infos(self, template: Template, shapes: IntArray) -> list[SpecInfo]:
         example = template.admitted.info
@@ -223,20 +271,21 @@ class TableJobs:
 
     def submission(self, pod: TablePod) -> Submission:
         """Build the rest of what the direct path knows of a pod that is a row."""
-        job = self._plain.job.item(pod.number)
+        job = self.plain.job.item(pod.number)
         self._arrivals_read += 1
         if job not in self._arrivals:
             is_usual = 8 * self._arrivals_read > job >= self._arrivals_built
             part = slice(job, min(job + (_BLOCK if is_usual else 1), len(self.submit_ns)))
             self._arrivals.update(enumerate(self._replay.part(part), start=job))
             self._arrivals_built = max(self._arrivals_built, part.stop)
-        is_last = pod.number + 1 == self.pod_count or self._plain.job.item(pod.number + 1) != job
+        is_last = pod.number + 1 == self.pod_count or self.plain.job.item(pod.number + 1) != job
         arrival = self._arrivals.pop(job) if is_last else self._arrivals[job]
         template = arrival.objects[0]
         admitted = pod.template.admitted._replace(info=pod.info)
         submission = Submission(arrival, template, admitted, self._cluster.row_objects.build, None)
-        if pod.owner_uid is not None:
-            submission.job = TraceJob(self._cluster.jobs, pod.workload, pod.owner_uid, template, arrival.run_ns)
+        if not self.plain.is_bare:
+            owner_uid = self._uid(pod.number - pod.index - 1, job)
+            submission.job = TraceJob(self._cluster.jobs, pod.workload, owner_uid, template, arrival.run_ns)
             submission.indexed = len(arrival.run_ns) > 1
         return submission
 
@@ -244,31 +293,36 @@ class TableJobs:
 
     def results(self, start_ns: Int64Array, end_ns: Int64Array, nodes: Int64Array, attempts: Int64Array) -> FinalPods:
         """Collect the columns of a run in which every pod has either completed or never started."""
-        plain = self._plain
-        deleted_us = np.full(self.pod_count, NEVER)
+        plain = self.plain
+        deleted_ns = np.full(self.pod_count, NEVER)
         if not plain.is_bare:
             period = self._cluster.config.controllers.job_sync_batch
-            deleted_ns = _last_syncs(self.submit_ns, np.tile(plain.job, 2), np.concatenate([start_ns, end_ns]), period)
+            last_ns = _last_syncs(self.submit_ns, np.tile(plain.job, 2), np.concatenate([start_ns, end_ns]), period)
             is_complete = np.bincount(plain.job, start_ns == NEVER) == 0
-            is_deleted = is_complete & (deleted_ns <= self._cluster.kernel.now)
-            deleted_us = np.where(is_deleted, deleted_ns // 1000, NEVER)[plain.job]
+            is_deleted = is_complete & (last_ns <= self._cluster.kernel.now)
+            deleted_ns = np.where(is_deleted, last_ns, NEVER)[plain.job]
+        is_used = np.bincount(self.shape) > 0
+        shapes = is_used.nonzero()[0]
+        shape = (is_used.cumsum() - 1)[self.shape]
         return FinalPods(
-            keys=self._keys,
-            workloads=[plain.names[job] for job in plain.job.tolist()],
+            keys=pc.binary_join_element_wise(DEFAULT_NAMESPACE, self._names, "/"),
+            workloads=self._workloads,
             indexes=plain.indexes,
             label_sets=plain.label_sets,
             labels=plain.labels[plain.job],
+            shape=shape,
             templates=[template.admitted.info for template in self.templates],
-            template=self._template,
-            requests=self._requests,
+            template=self._template_of_shape[shapes],
+            requests={name: amounts[shapes] for name, amounts in self._shape_requests.items()},
             node_names=self._table.node_names,
             node=nodes,
             attempts=attempts,
             run_ns=self.run_ns,
-            created_us=self.submit_ns[plain.job] // 1000,
-            started_us=start_ns // 1000,  # NEVER stays NEVER
-            ended_us=end_ns // 1000,
-            deleted_us=deleted_us,
+            created_ns=self.submit_ns[plain.job],
+            started_ns=start_ns,
+            ended_ns=end_ns,
+            deleted_ns=deleted_ns,
+            speeds=self._speeds if self.has_speeds else None,
         )
 
 
@@ -298,22 +352,24 @@ def _last_syncs(submit_ns: Int64Array, jobs: Int64Array, events_ns: Int64Array, 
 
 
 class TablePod(PodRow):
-    """The pod of this ``number``. It gets its ``submission`` when something other than its requests is read."""
+    """The pod of this ``number``. It gets its name and its ``submission`` only when they are read."""
 
     submission: Any = OnFirstUse(lambda pod: pod.jobs.submission(pod))
+    name: Any = OnFirstUse(lambda pod: pod.jobs.name(pod))
+    key: Any = OnFirstUse(lambda pod: f"{DEFAULT_NAMESPACE}/{pod.name}")
+    created_ns: Any = OnFirstUse(lambda pod: pod.jobs.submit_ns.item(pod.jobs.plain.job.item(pod.number)))
     template: Template
-    owner_uid: str | None
+    row: Any
+    """That of its job, under a job policy."""
     exit = None
     _pod = None
 
-    def __init__(self, jobs: TableJobs, number: int, info: SpecInfo, workload: str, name: str, uid: str) -> None:
+    def __init__(self, jobs: TableJobs, number: int, info: SpecInfo, workload: str, uid: str) -> None:
         self.jobs = jobs
         self.number = number
         self.info = info
         self.gpu = info.gpu
         self.workload = self.job = workload
-        self.name = name
-        self.key = f"{DEFAULT_NAMESPACE}/{name}"
         self.uid = uid
 
     def _note_binding(self) -> None:

@@ -6,8 +6,7 @@ otherwise after five minutes. Since decisions take no time, the active and back-
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from typing import Any
+from collections.abc import Callable
 
 import numpy as np
 
@@ -30,8 +29,8 @@ class Waiting(Dispatcher, CountedPods):
     """The pods without a node, under the options and events of the scheduler's ``queue``. ``turn`` tries the due ones.
 
     Attributes:
-        pods: All of them by number, including those that a job policy holds back.
-        new: Those that have arrived at this instant or, under a job policy, that a plan has admitted.
+        pods: All of them by number.
+        new: Those that have arrived at this instant.
         attempts: The number of each pod's attempts so far.
         lacks_resources: Whether its last one failed for that alone, so that only a freed node is worth another.
         waits_for_time: Whether a plugin that rejected it has read the clock.
@@ -153,16 +152,7 @@ class Waiting(Dispatcher, CountedPods):
         ends: Int64Array = seconds + self._backoff_ns.take(self.attempts[pods], mode="clip")
         return ends
 
-    # -- what the job level and the end of the run ask ------------------------------------------------------
-
-    def bypass(self, pods: Sequence[Any]) -> bool:
-        """Take the pods of a job that a plan has admitted."""
-        self.new += pods
-        return True
-
-    def proceed(self) -> None:
-        if self.new:
-            self._turn()
+    # -- what the end of the run asks -----------------------------------------------------------------------
 
     def next_change(self) -> int | None:
         pods = self._parked[self.waits_for_time[self._parked]]

@@ -76,14 +76,15 @@ def test_counts_stay_right_when_the_nodes_have_been_in_many_states():
         assert room.totals(np.array(shapes)).tolist() == [capacity.room(shape, free).sum() for shape in shapes]
 
 
-def test_shapes_that_no_longer_wait_are_not_kept():
+def test_shapes_that_no_longer_wait_are_not_kept(monkeypatch):
+    monkeypatch.setattr("ksched.framework.jobs.room._SPARE_KINDS", 16)
     capacity = cluster(Random(0))
     room = Room(capacity)
     for number in range(1, 200):
         shape = capacity.shape_of(pod(f"p{number}", cpu=f"{number}m"))
         room.reset(1)
         room.total(shape)
-        assert 0 < len(room._shapes) < 20
+        assert 0 < len(room.kinds) < 20
 
 
 def search_by_removing(search, limits, uids_by_victim):

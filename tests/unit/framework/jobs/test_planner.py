@@ -57,7 +57,7 @@ def test_filling_blocks_at_the_head_of_the_line_if_a_policy_backfills(stages, al
 
 def test_a_plan_promises_nothing_by_default():
     plan = bench_of([1], pod("a")).plan()
-    assert (plan.repeats, plan.only_starts, plan.blocked_priority) == (False, 0, None)
+    assert (plan.repeats, plan.only_starts) == (False, 0)
     plan.repeat()
     assert plan.repeats is True
 
