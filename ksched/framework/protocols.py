@@ -47,8 +47,6 @@ from ksched.tables.arrays import BoolArray, Int32Array, IntArray
 if TYPE_CHECKING:
     from ksched.framework.extensions.requests import RunningWorkload
     from ksched.framework.extensions.scaling import ConsolidationProposal, OfferingView
-    from ksched.framework.jobs.plan import JobPlan
-    from ksched.framework.jobs.table import JobTable
     from ksched.framework.queue_view import Batch
 
 Scores: TypeAlias = npt.NDArray[np.int64] | npt.NDArray[np.float64]
@@ -137,7 +135,8 @@ class JobPolicy(Protocol):
     policy's ``plan_jobs``, through ``plan.node_chooser``.
     """
 
-    def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> IntArray | BoolArray | None: ...
+    def plan_jobs(self, plan: Any, jobs: Any, nodes: NodeView) -> IntArray | BoolArray | None:
+        """Change a :class:`ksched.framework.JobPlan` for the jobs of a :class:`ksched.framework.JobTable`."""
 
 
 @runtime_checkable

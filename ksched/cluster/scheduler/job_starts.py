@@ -13,9 +13,10 @@ from ksched.cluster.scheduler.plan_trigger import CHECK, PLAN, PlanTrigger
 from ksched.cluster.scheduler.state import SchedulerState
 from ksched.common.warning_record import WarningRecord
 from ksched.framework import Framework, JobPlan, JobTable
+from ksched.framework.jobs.basis import PATIENCE
 from ksched.framework.jobs.confinement import Confinement
 from ksched.framework.jobs.plan_state import Change
-from ksched.framework.jobs.planner import PATIENCE, Planner
+from ksched.framework.jobs.planner import Planner
 from ksched.framework.jobs.states import ADMITTED, STALLED, STARTING, WAITING
 from ksched.framework.jobs.store import Job, Start
 from ksched.sim.kernel import SECOND

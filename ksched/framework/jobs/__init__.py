@@ -1,9 +1,12 @@
 """The job level: the table that a job policy reads, and the plan that it makes.
 
+- ``planner.py`` calls the policies, and ``basis.py`` has the state that their plans begin from.
 - ``plan.py``: what a policy can do; ``filling.py`` walks an order, ``fitting.py`` fits one job, and ``search.py``
   finds victims.
 - ``move_check.py``: which running jobs may move; ``owners.py``: whether a controller would replace their pods.
 - ``room.py``: the one answer to "does it fit", by node and device; follows the node table's log of changes.
+- ``queue.py``: the waiting jobs in a standing order, and the running ones by their expected ends.
+- ``confinement.py`` keeps the pods of a start to its planned nodes.
 - ``guesses.py`` cuts off the decisions that rest on a guessed node, or pins the earlier starts.
 - ``confirmed_starts.py`` notices a policy that never asks again for a dropped start, and then makes such starts for
   it.
@@ -12,7 +15,7 @@
 - ``held_back.py``: the pods of waiting jobs, as ``cycle.queue`` lists them.
 - ``speeds.py``: each job's speed on each node, kept between plans.
 - ``timeline.py``: what is free on each node over time. ``plugins/ksched_plugins/backfilling/bookings.py`` keeps the
-  reservations of EASY and conservative backfilling on it.
+  reservations of conservative backfilling on it.
 
 Only ``JobStates.move`` (``states.py``) changes a job's state.
 

@@ -11,10 +11,11 @@ from itertools import zip_longest
 import numpy as np
 
 from ksched.framework.framework import Framework
+from ksched.framework.jobs.basis import PATIENCE
 from ksched.framework.jobs.node_limits import NodeLimits, PlannedNodes
 from ksched.framework.jobs.plan import JobPlan
 from ksched.framework.jobs.plan_state import Change
-from ksched.framework.jobs.planner import PATIENCE, Planner
+from ksched.framework.jobs.planner import Planner
 from ksched.framework.jobs.states import STARTING
 from ksched.framework.jobs.store import Job, Start
 from ksched.tables import PodView

@@ -10,9 +10,10 @@ from operator import attrgetter
 import numpy as np
 
 from ksched.framework.jobs.columns import NEVER, Row
-from ksched.framework.jobs.fitting import NO_CAPACITY, fit_job, is_place_free
+from ksched.framework.jobs.fitting import fit_job, is_place_free
 from ksched.framework.jobs.plan_state import NO_ROWS, PlanState
 from ksched.framework.jobs.room import Kind
+from ksched.framework.jobs.search import NO_CAPACITY
 from ksched.tables.arrays import BoolArray, IntArray
 
 _FEW_JOBS = 256

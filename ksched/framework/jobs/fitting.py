@@ -12,12 +12,9 @@ from ksched.framework.jobs.capacity import NOWHERE, DeviceChoices, Placement
 from ksched.framework.jobs.move_check import MoveCheck
 from ksched.framework.jobs.node_request import Fit
 from ksched.framework.jobs.plan_state import NO_ROWS, Change, PlanState
-from ksched.framework.jobs.search import NodeSearch, Victim
+from ksched.framework.jobs.search import NO_CAPACITY, NodeSearch, Victim
 from ksched.framework.jobs.store import Job
 from ksched.tables.arrays import AnyArray, Int64Array, IntArray
-
-NO_CAPACITY = ""
-"""The problem of a job that lacks nothing but capacity. It is explained only on demand."""
 
 
 class _Request(NamedTuple):

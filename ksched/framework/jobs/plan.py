@@ -14,9 +14,10 @@ from ksched.framework.diagnostics.plugin_values import Scalar
 from ksched.framework.jobs.capacity import NOWHERE, DeviceChoices
 from ksched.framework.jobs.columns import Row
 from ksched.framework.jobs.filling import fill_free_capacity, fill_in_turns, outranked
-from ksched.framework.jobs.fitting import NO_CAPACITY, fit_job, keep_in_place
+from ksched.framework.jobs.fitting import fit_job, keep_in_place
 from ksched.framework.jobs.moves import move_jobs
 from ksched.framework.jobs.plan_state import NO_ROWS, Change, PlanState
+from ksched.framework.jobs.search import NO_CAPACITY
 from ksched.tables.arrays import FloatArray, IntArray
 from ksched.units import SECOND
 

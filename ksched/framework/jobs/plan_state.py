@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
 from functools import cache
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import numpy as np
 
 from ksched.common.first_use import OnFirstUse
 from ksched.errors import PluginError
 from ksched.framework.diagnostics.mistakes import line_of
+from ksched.framework.jobs.basis import PlanBasis
 from ksched.framework.jobs.capacity import DeviceChoices, Devices, OnDevices, Placement
 from ksched.framework.jobs.guesses import Guesses
 from ksched.framework.jobs.node_request import Fit, NodeChooser
@@ -21,9 +22,6 @@ from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import PodView
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray
 from ksched.units import SECOND
-
-if TYPE_CHECKING:
-    from ksched.framework.jobs.planner import Planner
 
 NO_ROWS: IntArray = np.empty(0, dtype=np.intp)
 _new_tuple = tuple.__new__
@@ -49,24 +47,25 @@ class Change(NamedTuple):
 class PlanState:
     """The present state with the ``changes`` of a plan, by row. An answer that rests on ``guesses`` tells them so."""
 
-    def __init__(self, planner: Planner, jobs: JobTable, now: int) -> None:
+    wake_ns: int | None = None
+    repeats = False
+    only_starts = 0
+    """The number of policies that promise to change nothing until a waiting job may fit."""
+    given_order: IntArray | None = None
+    blocked: int | None = None
+    """The row at which :meth:`fill` stopped because of head-of-line blocking."""
+    policy: Any = None
+    has_holds = False
+    follows_ranks = False
+    """Whether a queue policy has chosen the standing order with its own ranks."""
+    has_spared = False
+    """Whether the migration of a job was declined as unsafe."""
+    _has_sizes = False
+
+    def __init__(self, planner: PlanBasis, jobs: JobTable, now: int) -> None:
         self.now_s = now / SECOND
-        self.wake_ns: int | None = None
-        self.repeats = False
-        self.only_starts = 0
-        """The number of policies that promise to change nothing until a waiting job may fit."""
-        self.given_order: IntArray | None = None
-        self.blocked: int | None = None
-        """The row at which :meth:`fill` stopped because of head-of-line blocking."""
-        self.policy: Any = None
-        self.has_holds = False
         self.has_exceptions = len(planner.store.stalled) > 0
         """Whether jobs are held, stopped or stalled, so that others may start than those in the store's queue."""
-        self.follows_ranks = False
-        """Whether a queue policy has chosen the standing order with its own ranks."""
-        self.has_spared = False
-        """Whether the migration of a job was declined as unsafe."""
-        self._has_sizes = False
         self.planner = planner
         self.jobs = jobs
         self.capacity = planner.capacity

@@ -10,6 +10,9 @@ from ksched.framework.jobs.node_request import Fit
 from ksched.framework.jobs.room import Room
 from ksched.tables.arrays import Int64Array
 
+NO_CAPACITY = ""
+"""The problem of a job that lacks nothing but capacity. It is explained only on demand."""
+
 Victim = tuple[int, Placement]
 """The row of a job, and where its pods are."""
 _Release = Callable[[Placement, int], int]

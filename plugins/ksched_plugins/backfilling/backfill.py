@@ -24,8 +24,9 @@ from ksched_plugins.plugin_args import PluginArgs
 
 
 class BackfillArgs(PluginArgs):
-    """``reservations``: how many of the jobs that have to wait keep a reservation. 1 is EASY; null is conservative
-    backfilling, where all have one. ``batchSize``: pods per batch, only for subclasses that override ``place``."""
+    """``reservations``: how many of the jobs that have to wait keep a reservation. 1 is EASY. More is conservative
+    backfilling to that depth, and null gives one to all. ``batchSize``: pods per batch, only for subclasses that
+    override ``place``."""
 
     reservations: int | None = Field(default=1, ge=0)
     batch_size: int = Field(default=1000, gt=0)

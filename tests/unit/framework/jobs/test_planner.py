@@ -9,8 +9,8 @@ import pytest
 from ksched.errors import PluginError
 from ksched.framework import Status
 from ksched.framework.events import NODE, POD, Action, ClusterEvent
+from ksched.framework.jobs.basis import Leaving
 from ksched.framework.jobs.node_limits import NodeLimits, PlannedNodes
-from ksched.framework.jobs.planner import Leaving
 from ksched.objects import read_manifests
 from ksched.sim import SECOND
 from ksched.tables import NodeView, PodView
