@@ -23,10 +23,12 @@ CARBON: Final = "carbon"
 """The name of the signal with grams of CO2 per kWh."""
 PRICE: Final = "price"
 """The name of the signal with the price per kWh."""
+SPEED: Final = "speed"
+"""The name of the signal with a factor on a node's speed. It is 1 until its first value, and its last one holds."""
 BY_NODE: Final = "node"
 """The ``column`` of a signal that has a series for each node, by its name."""
 ENDLESS_US: Final = 2**61
-"""The end of a series that has a single value."""
+"""The end of a series whose last value holds for ever."""
 
 Floats = npt.NDArray[np.float64]
 
@@ -53,6 +55,12 @@ class Series:
     def shifted(self, by_us: int) -> Series:
         """Return the series on a clock that is ``by_us`` ahead."""
         return Series(self.times_us + by_us, self.values, self.end_us + by_us)
+
+    def preceded_by(self, value: float, from_us: int) -> Series:
+        """Return the series with a value for the time before its first."""
+        if self.times_us[0] <= from_us:
+            return self
+        return Series(np.append(from_us, self.times_us), np.append(value, self.values), self.end_us)
 
     def cut(self, begin_us: int, end_us: int) -> Series:
         """Return the values that hold at some time from ``begin_us`` to ``end_us``."""
@@ -110,7 +118,7 @@ class Signal:
     @property
     def is_node_column(self) -> bool:
         """Whether it never changes, and its ``column`` has each node's value."""
-        is_constant = all(series.end_us > ENDLESS_US // 2 for series in self.series.values())
+        is_constant = all(len(one.values) == 1 and one.end_us > ENDLESS_US // 2 for one in self.series.values())
         return is_constant and all(key.lstrip("-")[:1].isdigit() for key in self.series) and self.column != BY_NODE
 
 

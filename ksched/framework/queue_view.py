@@ -191,27 +191,33 @@ class RunningPods(PodColumns):
         """
         head_start = self.column("head start", self._head_start_s, np.float64, is_fixed=True)
         needed_s = self.estimated_run_s - head_start
-        if speeds_differ(self._table):
-            needed_s = self._on_nodes(needed_s)
-        return np.maximum(needed_s - self.ran_s, 0.0)
+        left_s = self._left_on_nodes(needed_s) if speeds_differ(self._table) else needed_s - self.ran_s
+        return np.maximum(left_s, 0.0)
 
-    def _on_nodes(self, work_s: FloatArray) -> FloatArray:
-        """Return how long the pods' work takes on their nodes."""
+    def _left_on_nodes(self, work_s: FloatArray) -> FloatArray:
+        """Return how long the pods still need for their work on their nodes."""
         table = self._table
+        model = table.run_times
 
         def pace(pod: PodView) -> Pace:
             node = table.node_of(pod.uid)
             return Pace() if node is None else pace_on(pod, table.nodes[table.index[node]])
 
-        speeds = self.column("speed on node", lambda pod: pace(pod).speed, np.float64, is_fixed=True)
         added_s = self.column("added on node", lambda pod: pace(pod).added_s, np.float64, is_fixed=True)
-        if table.run_times is not None and table.run_times.has_lockstep and (self.gang != "").any():
+        if model is not None and model.reads_signals:
+            speeds = np.array([pace(pod).speed for pod in self.pods])
+            work_s = work_s - list(map(model.done_s, self.pods))
+            passed_s = np.minimum(self.ran_s, added_s)
+        else:
+            speeds = self.column("speed on node", lambda pod: pace(pod).speed, np.float64, is_fixed=True)
+            passed_s = self.ran_s
+        if model is not None and model.has_lockstep and (self.gang != "").any():
             keys = self.column("gang in step", lambda pod: f"{pod.namespace}/{pod.gang}", np.str_, is_fixed=True)
             gangs = np.unique(keys, return_inverse=True)[1]
             slowest = np.full(len(self), np.inf)
             np.minimum.at(slowest, gangs, speeds)
             speeds = np.where(self.gang != "", slowest[gangs], speeds)
-        return np.asarray(work_s / speeds + added_s)
+        return np.asarray(work_s / speeds + added_s - passed_s)
 
 
 class OtherPodsView:

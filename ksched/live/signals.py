@@ -20,10 +20,11 @@ from ksched.common.signals import CARBON, PRICE, Series, Signal
 from ksched.errors import InputError, PluginError
 from ksched.live.diagnostics import describe
 from ksched.objects import Node, Pod
+from ksched.objects.own_cells import series_key
 from ksched.tables import NODE
 from ksched.tables.signals import showing_signals
 from ksched.traces.signals.attaching import node_values
-from ksched.traces.signals.coverage import missing_series, series_key
+from ksched.traces.signals.coverage import missing_series
 from ksched.traces.signals.places import NodeValues
 from ksched.traces.signals.reading import match_signals
 from ksched.traces.signals.samples import Samples, read_samples

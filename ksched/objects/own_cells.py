@@ -8,6 +8,7 @@ import re
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
 
+from ksched.common.signals import BY_NODE
 from ksched.objects.core.node import Node
 from ksched.objects.node_labels import resolve_label
 from ksched.objects.wellknown import COLUMNS_ANNOTATION
@@ -70,3 +71,10 @@ def _parsed(annotation: str) -> dict[str, Cell]:
     if not isinstance(cells, dict):
         return {}
     return {name: cell if isinstance(cell, float | str) else math.nan for name, cell in cells.items()}
+
+
+def series_key(node: Node, column: str) -> str:
+    """Return the key of a node's series in a signal that is given for each value of ``column``."""
+    if not column:
+        return ""
+    return node.name if column == BY_NODE else node_text(node, column)

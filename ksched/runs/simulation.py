@@ -436,8 +436,9 @@ class Simulation:
         self.copy.flush()
         optional: dict[str, pa.Table] = {}
         features = list(self.cluster.features)
-        for feature in features:
-            optional |= feature.tables(self._driver.end_ns)
+        with self.showing_features():
+            for feature in features:
+                optional |= feature.tables(self._driver.end_ns)
         if self._mode == "timestamp" and (submitters := submitter_table(self.trace)) is not None:
             optional["submitters"] = submitters
         if self._mode == "timestamp" and (recorded := recorded_schedule(self.trace)) is not None:

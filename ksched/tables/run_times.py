@@ -31,6 +31,12 @@ class RunTimes(Protocol):
     depends_only_on_node: bool
     """Whether every pod has the annotated speed of its node."""
 
+    reads_signals: bool
+    """Whether speeds may change with time."""
+
+    def done_s(self, pod: PodView) -> float:
+        """Return the work that a pod has done, in seconds at speed 1."""
+
     def pace(self, pod: PodView, node: Node) -> Pace:
         """Answer for a single node."""
 

@@ -12,6 +12,7 @@ from ksched.common.nouns import did_you_mean
 from ksched.common.power import EnergyOptions
 from ksched.common.signals import Signal, local_date
 from ksched.errors import PluginError
+from ksched.objects import Node
 from ksched.tables.arrays import FloatArray, IntArray
 from ksched.tables.shown import Shown
 
@@ -60,16 +61,26 @@ class Signals:
         """Return the values on some rows of a table for the next ``seconds``, or until the signal ends."""
         self.refuse(name)
 
+    def on_node(self, name: str, node: Node) -> tuple[float, int | None]:
+        """Return the value on one node for a run-time model, and when it next changes (ns), if ever."""
+        raise self._unknown(name, "the run-time model")
+
+    def report_at(self, change_ns: int) -> None:
+        """Tell the schedulers at some time that the nodes have changed."""
+
     def whole(self, name: str) -> Signal:
         """Return all values of a signal, on the run's clock. Plugins must not see these."""
         self.refuse(name)
 
     def refuse(self, name: str) -> NoReturn:
         """Raise the error for an unknown signal."""
+        raise self._unknown(name, "a plugin")
+
+    def _unknown(self, name: str, reader: str) -> PluginError:
         hint = "give --signals FILE"
         if self.names:
             hint = did_you_mean(name, self.names) or f"there are: {', '.join(self.names)}"
-        raise PluginError(f'a plugin reads the signal "{name}", which the input does not have', hint=hint)
+        return PluginError(f'{reader} reads the signal "{name}", which the input does not have', hint=hint)
 
 
 _shown = Shown(Signals())

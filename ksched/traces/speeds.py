@@ -9,13 +9,21 @@ from __future__ import annotations
 import numpy as np
 import pyarrow as pa
 
+from ksched.common.signals import SPEED, Signal, signals_of
 from ksched.objects.wellknown import SPEED_COLUMN_LABEL
 from ksched.traces.trace import Array, Trace, column, per_trace
 
 
 def has_speeds(trace: Trace) -> bool:
     """Return whether the run times of a trace depend on the node."""
-    return "speeds" in trace.manifest.rows or trace.nodes["speed"].null_count < trace.nodes.num_rows
+    has_column = trace.nodes["speed"].null_count < trace.nodes.num_rows
+    return has_column or "speeds" in trace.manifest.rows or speed_signal(trace) is not None
+
+
+@per_trace
+def speed_signal(trace: Trace) -> Signal | None:
+    """Return the factors on the speeds of a trace's nodes over time, if it has any."""
+    return signals_of(trace.table("signals")).get(SPEED)
 
 
 def has_derived_speeds(trace: Trace) -> bool:

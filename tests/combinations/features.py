@@ -46,6 +46,7 @@ REFUSED_PAIRS = (
     *(("schedulers", policy) for policy in ("queue_order", "fairness", "backfill", "kueue", "job_policy")),
     ("schedulers", "topology_policy"),
     ("signals", "draw_of_trace"),  # such a short trace is not resampled by whole days
+    ("speed_signal", "draw_of_trace"),
     ("run_time_matrix", "catalogue"),  # no column of the matrix is for such a machine
     ("run_time_matrix", "recorded_autoscaler"),
     # A rollout has one set of requests, and so no replicates but seeds.
@@ -867,6 +868,13 @@ def node_speeds(s, rng):
     for node in s.nodes:
         node.speed = rng.choice([0.5, 1, 2])
     s.speeds = (s.speeds[0] * 0.5, s.speeds[1] * 2)
+
+
+@feature(0.15)
+def speed_signal(s, rng):
+    """The first node stalls and changes its speed, and then runs on."""
+    s.speed_steps = [*(rng.choice([0, 0.5, 1, 2]) for _ in range(8)), 1]
+    s.speeds = (0, s.speeds[1] * 2)
 
 
 @feature(0.5, needs="node_speeds")

@@ -141,6 +141,8 @@ class Scenario:
     watts_per_core: tuple[int, int] | None = None
     """When idle, and at full load."""
     carbon: dict[str, list[int]] = field(default_factory=dict)
+    speed_steps: list[float] = field(default_factory=list)
+    """The signal ``speed`` of the first node."""
     """The intensity in each step, by rack. The last value stays."""
 
     def has(self, *features: str) -> bool:
@@ -245,6 +247,10 @@ class Scenario:
                 row["idle_watts"], row["max_watts"] = (watts * node.cpu for watts in self.watts_per_core)
         if self.carbon:
             rows["signals"] = self._signal_rows()
+        if self.speed_steps:
+            times = [step * 37 * US for step in range(len(self.speed_steps))]
+            series = {"key": self.nodes[0].name, "times": times, "t_end": 2**61, "values": self.speed_steps}
+            rows.setdefault("signals", []).append({"name": "speed", "column": "node"} | series)
         if self.speed_matrix:
             rows["speeds"] = [{"speeds": speeds} for speeds in self.speed_matrix]
         specs = [json.dumps(merged(self.template, job.placement)) for job in jobs]

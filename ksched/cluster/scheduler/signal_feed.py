@@ -14,9 +14,11 @@ import numpy as np
 from ksched.cluster.priorities import DELIVERY
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.common import randomness
-from ksched.common.signals import BY_NODE, Series, Signal
+from ksched.common.signals import BY_NODE, ENDLESS_US, SPEED, Series, Signal
 from ksched.errors import PluginError
 from ksched.framework.events import NODE_OTHER_UPDATE
+from ksched.objects import Node
+from ksched.objects.own_cells import series_key
 from ksched.sim.kernel import Kernel, Timer
 from ksched.tables import NODE, NodeTable
 from ksched.tables.arrays import FloatArray, Int64Array, IntArray, readonly
@@ -97,10 +99,22 @@ class SignalFeed(Signals):
             end_us = min(end_us, now_us + round(seconds * _US_PER_S))
         changes = [series.times_us[_between(series, now_us, end_us)] for series in reading.series.values()]
         starts_us = np.unique(np.concatenate([[now_us], *changes]))
-        values = np.full((len(reading.series) + 1, len(starts_us)), np.nan)
+        values = np.full((len(reading.series) + 1, len(starts_us)), _without_series(name))
         for number, (key, series) in enumerate(reading.series.items()):
             values[number] = self._expected(name, key, series, starts_us)
         return Forecast((np.append(starts_us, end_us) - self.offset_us) / _US_PER_S, values, reading.numbers[rows])
+
+    def on_node(self, name: str, node: Node) -> tuple[float, int | None]:
+        if name not in self._signals:
+            return super().on_node(name, node)
+        signal = self._signals[name]
+        series = signal.series.get(series_key(node, signal.column))
+        return (_without_series(name), None) if series is None else self._look_up(name, series)
+
+    def report_at(self, change_ns: int) -> None:
+        if self._timer is None or change_ns < self._timer.time:
+            self._cancel_timer()
+            self._timer = self._kernel.call_at(change_ns, self._changed, priority=DELIVERY)
 
     def whole(self, name: str) -> Signal:
         if name not in self._signals:
@@ -135,13 +149,19 @@ class SignalFeed(Signals):
         used = {key: signal.series[key] for key in dict.fromkeys(keys) if key in signal.series}
         positions = {key: number for number, key in enumerate(used)}
         numbers = np.array([positions.get(key, len(used)) for key in keys], dtype=np.intp)
-        present = [*(self._follow(name, series) for series in used.values()), np.nan]
+        present = [*(self._follow(name, series) for series in used.values()), _without_series(name)]
         reading = _Reading(table.logs[NODE].position, used, numbers, readonly(np.array(present)[numbers]))
         self._readings[name, table] = reading
         return reading
 
     def _follow(self, name: str, series: Series) -> float:
         """Return the present value of a series, and make sure that its next change is reported."""
+        value, change_ns = self._look_up(name, series)
+        if change_ns is not None:
+            self.report_at(change_ns)
+        return value
+
+    def _look_up(self, name: str, series: Series) -> tuple[float, int | None]:
         now_us = self._now_us()
         if not series.times_us[0] <= now_us <= series.end_us:
             covered = f"{self._describe(int(series.times_us[0]))} to {self._describe(series.end_us)}"
@@ -149,11 +169,8 @@ class SignalFeed(Signals):
             raise PluginError(text, hint="give it further rows")
         following = int(series.times_us.searchsorted(now_us, side="right"))
         change_us = series.times_us.item(following) if following < len(series.values) else series.end_us + 1
-        change_ns = (change_us - self.offset_us) * 1000
-        if change_ns < 2**63 and (self._timer is None or change_ns < self._timer.time):
-            self._cancel_timer()
-            self._timer = self._kernel.call_at(change_ns, self._changed, priority=DELIVERY)
-        return float(series.values[following - 1])
+        change_ns = None if change_us > ENDLESS_US // 2 else (change_us - self.offset_us) * 1000
+        return series.values.item(following - 1), change_ns
 
     def _cancel_timer(self) -> None:
         if self._timer is not None:
@@ -163,14 +180,20 @@ class SignalFeed(Signals):
     def _changed(self) -> None:
         """Treat a new value as a change of every node: drop cached results, retry waiting pods and plan again."""
         self._cancel_timer()
-        for table in dict.fromkeys(table for _, table in self._readings):
+        tables = [*(table for _, table in self._readings), *(scheduler.cache.table for scheduler in self._schedulers)]
+        for table in dict.fromkeys(tables):
             table.logs[NODE].touch_many(list(range(table.n)))
         self._readings.clear()
         for scheduler in self._schedulers:
             for node in scheduler.cache.table.nodes[:1]:
                 scheduler.events.moved(NODE_OTHER_UPDATE, node, node)
             if scheduler.jobs is not None and scheduler.jobs.planner.store.rows:
+                scheduler.jobs.planner.store.follow_speeds()
                 scheduler.jobs.trigger.replan()
+
+
+def _without_series(name: str) -> float:
+    return 1.0 if name == SPEED else np.nan
 
 
 def _between(series: Series, begin_us: int, end_us: int) -> slice:

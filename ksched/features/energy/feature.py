@@ -19,13 +19,14 @@ from ksched.features.energy.steps import NodeHistory, RunHistory, check_model, w
 from ksched.framework.configure.own_models import OwnModel, model_hash
 from ksched.objects import Node
 from ksched.objects.node_power import annotated_pue, annotated_watts
+from ksched.objects.own_cells import series_key
 from ksched.runs.feature import RecordingFeature, Setup
 from ksched.runs.recording.recorder import Recorder
 from ksched.tables.loaded_nodes import DeviceSelection
 from ksched.tables.power import MODEL_KEY, PowerModel, showing_power
 from ksched.tables.unknown_names import UnknownNames
 from ksched.traces.analysis.traits import has_power_data, is_packing
-from ksched.traces.signals.coverage import replayed_signals, require_series, require_span, series_key
+from ksched.traces.signals.coverage import replayed_signals, require_series, require_span
 from ksched.traces.times import first_submission, start_unix_us
 
 

@@ -17,6 +17,7 @@ from ksched.cluster.kubelet.execution.series import Stays
 from ksched.common.signals import Series, Signal
 from ksched.features.energy.placements import FOREVER_US, Placements
 from ksched.objects import Node
+from ksched.objects.own_cells import series_key
 from ksched.tables import WHOLE, NodeTable
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int32Array, Int64Array, IntArray
 from ksched.tables.devices import NO_DEVICE, ClaimableGpus
@@ -24,7 +25,6 @@ from ksched.tables.loaded_nodes import LoadedNodes
 from ksched.tables.pod_counts import PodSelector, pod_selector
 from ksched.tables.power import PowerModel
 from ksched.tables.signals import shown_signals
-from ksched.traces.signals.coverage import series_key
 
 _BATCH = 64
 """The nodes whose steps are in memory together. A step's key has its node above its time."""

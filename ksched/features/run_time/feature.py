@@ -47,7 +47,7 @@ from ksched.sim.kernel import SECOND
 from ksched.tables.run_times import showing_run_times
 from ksched.tables.unknown_names import UnknownNames
 from ksched.traces.replaying.dependencies import has_transfers
-from ksched.traces.speeds import has_derived_speeds, has_speeds
+from ksched.traces.speeds import has_derived_speeds, has_speeds, speed_signal
 
 _METHODS = {"speed": "pod, node, neighbours", "job_speed": "pods, nodes", "added_seconds": "pod, node"}
 
@@ -113,6 +113,8 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         return None
 
     def leaves_table_loop(self) -> str | None:
+        if self._has_speeds and speed_signal(self.setup.trace()) is not None:
+            return "the speeds of nodes change with time"
         return f"{self.key} is set" if self._has_options else None
 
     def attach(self, cluster: Cluster) -> None:
@@ -129,9 +131,6 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         if hasattr(predictor, "speed") or hasattr(predictor, "added_seconds"):
             by_node.append(predictor)
         lockstep = self.options.gangs != "each"
-        self._expected = None
-        if by_node or self._of_trace:
-            self._expected = ExpectedRunTimes(self._of_trace, by_node, has_lockstep=lockstep)
         full_speed = None
         if self._of_trace is not None:
             models.append(self._of_trace)
@@ -149,6 +148,9 @@ class RunTimeFeature(Feature[RunTimeOptions]):
             full_speed=full_speed,
         )
         cluster.processes.work = self._work
+        self._expected = None
+        if by_node or self._of_trace:
+            self._expected = ExpectedRunTimes(self._of_trace, by_node, has_lockstep=lockstep, done_ns=self._work.done)
         self._repeated = None
         if self._of_trace is not None and self._of_trace.matrix is None and (self.options.factors or predictor):
             self._repeated = RepeatedSpeeds(self._work, find_node)
@@ -198,7 +200,7 @@ class RunTimeFeature(Feature[RunTimeOptions]):
     def run_facts(cls, setup: Setup, cluster: Cluster, missing: UnknownNames) -> dict[str, Any]:
         """Say whether the trace alone decides the run times, and then give the lower bound of a batch's makespan."""
         feature = cls(setup)
-        if not (feature._has_speeds or feature._has_transfers):
+        if not (feature._has_speeds or feature._has_transfers) or speed_signal(setup.trace()) is not None:
             return {}
         if feature._has_options and feature.options != RunTimeOptions(gangs="lockstep"):  # that only slows pods
             return {}
@@ -306,7 +308,7 @@ class RunTimeLog:
             ran.pod.workload,
             ran.node,
             (ran.end - ran.begin) / SECOND,
-            work_s / ran.alone + ran.added / SECOND,
+            ran.alone_s + ran.added / SECOND,
             work_s,
         )
         for column, value in zip(self._columns.values(), row, strict=True):

@@ -12,6 +12,7 @@ from ksched.objects import Node
 from ksched.runs.feature import Setup
 from ksched.tables.run_times import annotated_speed
 from ksched.traces.trace import Trace
+from ksched.units import SECOND
 
 _TOLERANCE = 1e-6
 
@@ -42,7 +43,7 @@ class RepeatedSpeeds:
         if self.node is not None or (node := self._find_node(ran.node)) is None:
             return
         speed = annotated_speed(node)
-        if speed != 1 and not isclose(ran.alone, speed, rel_tol=_TOLERANCE):
+        if speed != 1 and not isclose(ran.alone_s * speed, ran.work / SECOND, rel_tol=_TOLERANCE):
             self.node = ran.node
 
     def warning(self, trace: Trace, key: str) -> WarningRecord:

@@ -122,6 +122,8 @@ class Row:
 
     def expected_end_us(self) -> float:
         """Return when it is expected to end at its present speed. Pods that have yet to start count as running."""
+        if self.ran_s_rate and not self.done_s_rate:
+            return inf
         left_s = (self.expected_s - self.done_s) / (self.done_s_rate or 1)
         return -(-self.works_since // 1000) + micros(left_s)
 

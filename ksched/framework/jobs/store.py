@@ -544,6 +544,12 @@ class JobStore:
         if is_start:
             job.row.works_since = now + round(max((pace.added_s for pace in paces), default=0) * SECOND)
 
+    def follow_speeds(self) -> None:
+        """Let the next :meth:`sync` ask for the speeds of the running jobs again, if they change with time."""
+        run_times = self.capacity.table.run_times
+        if run_times is not None and run_times.reads_signals:
+            self.dirty |= {row.job: None for row in self.rows if row.size}
+
     def _set_back(self, job: Job) -> None:
         """Follow what an interrupted job has kept, as after a crash, until it runs again."""
         if not (job.is_charged or job.curve) and job.pods and self.head_start_s is not None:

@@ -13,7 +13,7 @@ from ksched.traces.check.empty_nodes import usable_nodes
 from ksched.traces.recorded.recorded_placement import start_nodes
 from ksched.traces.replaying.dependencies import dependencies
 from ksched.traces.replaying.specs import object_name
-from ksched.traces.speeds import has_speeds, speed_matrix
+from ksched.traces.speeds import has_speeds, speed_matrix, speed_signal
 from ksched.traces.times import first_submission
 from ksched.traces.trace import Array, Trace, column, per_trace, valid, workload_rows
 
@@ -104,6 +104,8 @@ def earliest_ends_us(trace: Trace) -> Ints:
     pod_us = column(trace.pods, "run_us")
     if has_speeds(trace):
         pod_us = (pod_us / top_speeds(trace)).astype(np.int64)
+    if (signal := speed_signal(trace)) is not None:
+        pod_us = (pod_us / max(one.values.max(initial=1) for one in signal.series.values())).astype(np.int64)
     np.maximum.at(run_us, workload_rows(trace), pod_us)
     think_us = column(trace.workloads, "think_us")
     ends_us = column(trace.workloads, "t_submit") + run_us

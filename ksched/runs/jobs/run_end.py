@@ -12,10 +12,11 @@ from typing import Any
 
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.priorities import OBSERVE
+from ksched.common.nouns import first_of
 from ksched.runs.feature import Feature
 from ksched.runs.jobs.ledger import JobLedger, Replica
 from ksched.sim.kernel import HOUR, MINUTE, Timer
-from ksched.tables import compile_spec
+from ksched.tables import PodView, compile_spec
 from ksched.traces.replaying.pod_templates import pods_of
 from ksched.traces.replaying.replay import Arrival
 
@@ -26,6 +27,7 @@ MAX_FUTILE_RESTARTS = 100
 MAX_IDLE_CHECKS = 500
 """Checks without any progress after which a run without a horizon is given up. They span more than a day."""
 _MAX_CHECKS_WHILE_RESTARTING = 10
+_MAX_NAMED = 3
 _DAY = 24 * HOUR
 
 
@@ -53,6 +55,7 @@ class RunEnd:
         """The reason the run was abandoned, if any."""
         self._cluster = cluster
         self._features = features
+        self._work = cluster.processes.work
         self._kernel = cluster.kernel
         self._ledger = ledger
         self._stop = stop
@@ -79,6 +82,8 @@ class RunEnd:
         """Note that such an event was the last arrival. Until then, only the horizon could end the run."""
         self._ledger.on_change.append(self.changed)
         self._ledger.on_closed.append(self._replica_closed)
+        if self._work is not None:
+            self._work.on_speed.append(self._speed_changed)
         self.happened()
 
     def changed(self) -> None:
@@ -91,6 +96,10 @@ class RunEnd:
         """Note the end of a replica of which the ledger tells no listener."""
         self._idle_checks = 0
         self.changed()
+
+    def _speed_changed(self, pod: PodView, node: str, speed: float) -> None:
+        if not speed:
+            self.changed()
 
     def _replica_closed(self, arrival: Arrival) -> None:
         self._idle_checks = 0
@@ -118,10 +127,12 @@ class RunEnd:
             until = max(self._awaited_changes()) + SETTLE
             if until > now and not self._has_horizon:
                 self.warning = self._reason_to_give_up()
-            if self.warning is not None:
-                self._stop()
             elif until <= now:
+                self.warning = self._stalled_jobs()
+            if until <= now:
                 self._stop_unless_observed()
+            elif self.warning is not None:
+                self._stop()
             else:
                 self._check_at(until)
 
@@ -134,7 +145,18 @@ class RunEnd:
     def _makes_progress(self, replica: Replica) -> bool:
         ledger = self._ledger
         is_executing = replica.attempt is not None and ledger.progress.is_executing(replica.attempt.uid)
-        return is_executing and ledger.futile_restarts[replica.row] < MAX_FUTILE_RESTARTS
+        may_finish = ledger.futile_restarts[replica.row] < MAX_FUTILE_RESTARTS
+        return is_executing and may_finish and not self._is_stalled(replica)
+
+    def _is_stalled(self, replica: Replica) -> bool:
+        return self._work is not None and replica.attempt is not None and self._work.is_stalled(replica.attempt.uid)
+
+    def _stalled_jobs(self) -> str | None:
+        replicas = sorted(filter(self._is_stalled, self._ledger.unsettled), key=lambda replica: replica.row)
+        names = list(dict.fromkeys(replica.arrival.workload for replica in replicas))
+        if not names:
+            return None
+        return f"the run was stopped early: {first_of(names, _MAX_NAMED)} can never continue, since the speed stays 0"
 
     def _awaited_changes(self) -> Iterator[int]:
         """Yield times, past or future, of events after which an unsettled replica may get further."""
@@ -145,8 +167,11 @@ class RunEnd:
         if not (unfinished or counted):
             return
         yield self._last_node_change
-        if any(replica.active is None or replica.active.node for replica in unfinished):
+        placed = [replica for replica in unfinished if replica.active is None or replica.active.node]
+        if not all(map(self._is_stalled, placed)):
             yield now  # a controller backs off, or a pod is starting
+        if placed and self._work is not None and self._work.reads_usage:
+            yield now
         if any(attempt.pod.metadata.deletion_timestamp for attempt in ledger.attempts.values()):
             yield now
         yield self._cluster.scheduler.next_change() or 0

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from ksched.common.signals import BY_NODE, Signal, local_date, signals_of
+from ksched.common.signals import BY_NODE, SPEED, Signal, local_date, signals_of
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.objects import Node
-from ksched.objects.own_cells import node_column_names
+from ksched.objects.own_cells import node_column_names, series_key
 from ksched.objects.wellknown import COLUMNS_ANNOTATION
 from ksched.traces.replaying.nodes import cluster_nodes, later_nodes
 from ksched.traces.schema import SourceFile
@@ -18,7 +18,6 @@ from ksched.traces.signals.coverage import (
     earliest_end,
     missing_series,
     require_series,
-    series_key,
     with_signal_table,
 )
 from ksched.traces.signals.places import NodeValues
@@ -74,7 +73,7 @@ def attach_signals(
     require_series(signals, nodes, ", ".join(source.name for source in sources) or "signals")
     earlier = signals_of(trace.table("signals"))
     for name, signal in signals.items():
-        if problem := missing_series(name, signal, nodes):
+        if name != SPEED and (problem := missing_series(name, signal, nodes)):
             notes.append(WarningRecord("missing-signal", problem, name))
         if name in earlier and earlier[name].is_node_column:
             text = f"the metrics do not use the node column {earlier[name].column}, since the signal {name} replaces it"
@@ -100,6 +99,8 @@ def attach_signals(
 
     for name, signal in signals.items():
         series = {key: one.shifted(-zero_us - moved_us) for key, one in signal.series.items()}
+        if name == SPEED:
+            series = {key: one.preceded_by(1, min(first_us, 0)) for key, one in series.items()}
         earlier[name] = Signal(signal.column, series)
     return Attached(earlier, tuple(notes), sources, moved_us)
 
@@ -125,4 +126,6 @@ def node_values(nodes: Sequence[Node]) -> NodeValues:
 
 
 def _common_start_us(signals: Mapping[str, Signal]) -> int:
-    return max(int(series.times_us[0]) for signal in signals.values() for series in signal.series.values())
+    starts = {name: [int(one.times_us[0]) for one in signal.series.values()] for name, signal in signals.items()}
+    speeds = starts.pop(SPEED, [])  # which have a value at any time
+    return max(map(max, starts.values())) if starts else min(speeds)

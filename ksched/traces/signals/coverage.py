@@ -12,7 +12,7 @@ from ksched.common.nouns import first_of
 from ksched.common.signals import BY_NODE, CARBON, ENDLESS_US, PRICE, Signal, local_date, signal_table, signals_of
 from ksched.errors import InputError
 from ksched.objects import Node
-from ksched.objects.own_cells import node_text
+from ksched.objects.own_cells import series_key
 from ksched.traces.schema import SIGNALS, Manifest
 from ksched.traces.times import first_submission
 from ksched.traces.trace import Trace, column, valid
@@ -25,13 +25,6 @@ UNDATED_SIGNALS = "undated-signals"
 _MAX_NAMED = 5
 _TOLERANCE_US = 60_000_000
 """A job that ends with a signal may overrun it by the time that its pod takes to start."""
-
-
-def series_key(node: Node, column: str) -> str:
-    """Return the key of a node's series in a signal that is given for each value of ``column``."""
-    if not column:
-        return ""
-    return node.name if column == BY_NODE else node_text(node, column)
 
 
 def missing_series(name: str, signal: Signal, nodes: Sequence[Node]) -> str:
@@ -118,7 +111,8 @@ def with_signal_table(tables: Mapping[str, pa.Table], signals: Mapping[str, Sign
 
 def changes_with_time(table: pa.Table | None) -> bool:
     """Return whether a table ``signals`` has one that is not constant."""
-    return table is not None and bool((column(table, "t_end") < ENDLESS_US // 2).any())
+    series = [one for signal in signals_of(table).values() for one in signal.series.values()]
+    return any(len(one.values) > 1 or one.end_us < ENDLESS_US // 2 for one in series)
 
 
 def is_tied_to_signals(manifest: Manifest, table: pa.Table | None) -> bool:

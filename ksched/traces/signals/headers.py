@@ -156,6 +156,11 @@ def names_zone(column: str) -> bool:
     return bool(_NODE_ZONE.search(words_of(column)))
 
 
+def is_speed(header: str) -> bool:
+    """Return whether a header names the speed of nodes, and not another one, such as that of the wind."""
+    return bool(re.fullmatch(r"(node |relative )?speeds?( factor)?", words_of(header)))
+
+
 def is_forecast(header: str) -> bool:
     """Return whether a header names predicted values."""
     return bool(re.search(r"forecast|predict", words_of(header)))

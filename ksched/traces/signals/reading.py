@@ -17,7 +17,7 @@ import numpy as np
 
 from ksched.common.csv_files import column_key
 from ksched.common.nouns import count, first_of
-from ksched.common.signals import BY_NODE, CARBON, ENDLESS_US, PRICE, Series, Signal
+from ksched.common.signals import BY_NODE, CARBON, ENDLESS_US, PRICE, SPEED, Series, Signal
 from ksched.common.warning_record import Rank, WarningRecord, inference
 from ksched.errors import InputError
 from ksched.traces.rows import Array, Rows
@@ -44,6 +44,7 @@ _MAX_PRICE_PER_KWH = 5
 _MIN_GRAMS_PER_KWH = 2
 _MAX_GAP_STEPS = 4
 _MAX_NAMED = 5
+_NEVER_NEGATIVE = {CARBON: "a carbon intensity", SPEED: "a speed"}
 
 
 class ReadSignals(NamedTuple):
@@ -239,6 +240,8 @@ def _stated(column: Coded | None, rows: Array | slice = slice(None)) -> list[str
 
 def _quantity(table: Samples, header: str) -> Quantity | None:
     """Recognize a header or a file's name. A column ``unit`` supplies the unit that it lacks."""
+    if headers.is_speed(header):
+        return Quantity(SPEED)
     quantity = headers.quantity_of(header)
     units = _stated(table.units)
     if not units or (quantity is not None and quantity.unit.kwh is not None):
@@ -266,7 +269,7 @@ def _wide_quantity(table: Samples, header: str, rest: str) -> Quantity:
 def _quantities(table: Samples, value_headers: Sequence[str]) -> dict[str, tuple[Quantity, float]]:
     """Give each column its signal and its factor. Of several for one quantity, the others keep their header."""
     known = {header: quantity for header in value_headers if (quantity := _quantity(table, header))}
-    if not known and headers.quantity_of(_file_name(table)):
+    if not known and (headers.quantity_of(_file_name(table)) or headers.is_speed(_file_name(table))):
         for header in value_headers:
             if len(table.values) == 1 or headers.is_vague(header):
                 known[header] = _quantity_of_file(table, header)
@@ -276,7 +279,7 @@ def _quantities(table: Samples, value_headers: Sequence[str]) -> dict[str, tuple
             table.rows.warn(header, "unit", "is no price per energy; for one, write a unit as in 'price (EUR/MWh)'")
             del known[header]
     result = {header: (Quantity(header), 1.0) for header in value_headers}
-    for name in (CARBON, PRICE):
+    for name in (CARBON, PRICE, SPEED):
         candidates = [header for header, quantity in known.items() if quantity.name == name]
         if not candidates:
             continue
@@ -286,15 +289,16 @@ def _quantities(table: Samples, value_headers: Sequence[str]) -> dict[str, tuple
             others = first_of([header for header in candidates if header != chosen], _MAX_NAMED)
             table.rows.warn(chosen, "assumed-signal", f"read as {name}, rather than {others}; remove it to change that")
     for header, (quantity, _) in result.items():
-        if quantity.name not in (CARBON, PRICE):
-            table.rows.note(header, "for plugins only, since the header names neither carbon nor a price")
+        if quantity.name not in (CARBON, PRICE, SPEED):
+            table.rows.note(header, "for plugins only, since the header names neither carbon, a price nor speed")
     return result
 
 
 def _quantity_of_file(table: Samples, header: str) -> Quantity:
     """Read a column as what the file's name says. The header may still have the unit, as in ``value (cents)``."""
     of_file = headers.quantity_of(_file_name(table))
-    assert of_file is not None
+    if of_file is None:
+        return Quantity(SPEED)
     of_header = _quantity(table, f"{of_file.name} intensity {header}" if of_file.name == CARBON else f"price {header}")
     return of_file if of_header in (None, Quantity(of_file.name)) else of_header or of_file
 
@@ -317,6 +321,8 @@ def _factors(table: Samples, quantities: Mapping[str, Quantity]) -> dict[str, fl
 
 def unit_factor(rows: Rows, header: str, quantity: Quantity, usual: float) -> float:
     """Return one column's factor, and report it. ``usual`` is the size of the values that have no unit."""
+    if quantity.name == SPEED:
+        rows.note(header, "read as a factor on the speed of nodes, which is 1 until the first value")
     if quantity.name not in (CARBON, PRICE):
         return 1.0
     if not quantity.is_understood:
@@ -462,11 +468,13 @@ def _series(parts: Sequence[_Part]) -> Series | None:
     if differs.any():
         _report_conflicts(parts, order, times_us[order], differs)
     order = order[np.append(~is_repeated, True)]
-    if parts[0].quantity.name == CARBON and (values[order] < 0).any():
+    name = parts[0].quantity.name
+    if name in _NEVER_NEGATIVE and (values[order] < 0).any():
         part, row = _origin(parts, int(order[(values[order] < 0).argmax()]))
-        raise part.samples.rows.fault(row, part.header, "a carbon intensity is negative", "leave an unknown one empty")
+        problem = f"{_NEVER_NEGATIVE[name]} is negative"
+        raise part.samples.rows.fault(row, part.header, problem, "leave an unknown one empty")
     times_us = times_us[order]
-    if len(order) == 1:
+    if len(order) == 1 or name == SPEED:
         return Series(times_us, values[order], ENDLESS_US)
 
     steps_us = np.diff(times_us)

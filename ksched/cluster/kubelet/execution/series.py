@@ -154,7 +154,7 @@ class Stays:
             ahead = (windows - first) * self._step[rows]
         ahead -= self._position[rows]
         if self._has_paces:
-            delay = ahead * (1 / self._pace[rows] - 1)
+            delay = ahead * (1 / np.maximum(self._pace[rows], 1 / NEVER) - 1)
             ahead += np.ceil(delay.clip(-NEVER / 2, NEVER / 2)).astype(np.int64)
         return np.asarray(ahead + self.begin[rows])
 

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Sequence
+from functools import partial
 from math import prod
 from typing import Any, Final, NamedTuple, Protocol
 
 from ksched.cluster.kubelet.execution.usage import Usage
 from ksched.cluster.kubelet.runtime.cri import RuntimeContainer
-from ksched.cluster.priorities import END, PACE
+from ksched.cluster.priorities import DELIVERY, END, PACE
 from ksched.errors import InputError, KschedError
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
@@ -24,6 +25,10 @@ from ksched.objects.scaling import SCALING
 from ksched.sim.kernel import SECOND, Kernel, Timer
 from ksched.tables.own_columns import node_cells
 from ksched.tables.pod_view import PodView
+from ksched.tables.signals import shown_signals
+
+_SLOWEST = 1e-9
+"""A lower speed counts as 0, since the work would outlast the clock."""
 
 
 class RunningPod(PodView):
@@ -52,9 +57,12 @@ class RunningPod(PodView):
 
 
 class Machine:
-    """A node, and the pods that run on it now."""
+    """A node, and the pods that run on it now. ``expire_at`` is told when a signal that was read changes (ns)."""
 
-    def __init__(self, node: Node, pods: Sequence[RunningPod] = ()) -> None:
+    def __init__(
+        self, node: Node, pods: Sequence[RunningPod] = (), expire_at: Callable[[int], object] = lambda change_ns: None
+    ) -> None:
+        self._expire_at = expire_at
         self.node = node
         self.name = node.name
         self.pods = pods
@@ -68,6 +76,13 @@ class Machine:
     def column(self, name: str) -> Any:
         """Return the node's value in a column of the node table: a float (NaN if empty) or a string."""
         return node_cells([self.node], name).item(0)
+
+    def signal(self, name: str) -> float:
+        """Return the present value of a signal on the node. The model is asked again when it changes."""
+        value, change_ns = shown_signals().on_node(name, self.node)
+        if change_ns is not None:
+            self._expire_at(change_ns)
+        return value
 
     @property
     def gpu_model(self) -> str:
@@ -99,41 +114,43 @@ class Machine:
 
 
 class RunTimeModel(Protocol):
-    """A deterministic model of pod speed: 1 is nominal, 0.5 takes twice as long.
+    """A deterministic model of pod speed: 1 is nominal, 0.5 takes twice as long, and 0 stalls.
 
-    It is evaluated whenever a pod on the node starts, stops or changes its usage. A model may also, or only, have
-    ``added_seconds(pod, node)``: the time that each pod spends on its node before its work begins, as for a transfer.
+    It is evaluated whenever a pod on the node starts, stops or changes its usage, and when a signal changes that it has
+    read. A model may also, or only, have ``added_seconds(pod, node)``: the time that each pod spends on its node before
+    its work begins, as for a transfer.
     """
 
     def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
-        """Return a positive speed. ``neighbours`` are the other pods running on the node."""
+        """Return a speed of 0 or more. ``neighbours`` are the other pods running on the node."""
 
 
 class JobSpeedModel(Protocol):
     """A factor on the speed of all pods of a gang or an elastic job, evaluated whenever one starts or stops."""
 
     def job_speed(self, pods: Sequence[RunningPod], nodes: Sequence[Machine]) -> float:
-        """Return a positive factor. ``nodes`` has the node of each of the job's running ``pods``."""
+        """Return a factor of 0 or more. ``nodes`` has the node of each of the job's running ``pods``."""
 
 
-def checked_speed(model: object, method: str, context: str, *args: object, may_be_zero: bool = False) -> float:
-    """Ask a model for a speed. Raise InputError if it fails, or gives no positive number."""
-    expected = "a number above 0: 1 is nominal speed, 0.5 takes twice as long"
-    return _checked(model, method, args, 0 if may_be_zero else 1e-9, context, expected)
+def checked_speed(model: object, method: str, context: str, *args: object) -> float:
+    """Ask a model for a speed. Raise InputError if it fails, or gives no such number."""
+    expected = "a number: 1 is nominal speed, 0.5 takes twice as long, 0 stalls"
+    speed = _checked(model, method, args, context, expected)
+    return speed if speed >= _SLOWEST else 0.0
 
 
 def added_seconds(model: object, pod: RunningPod, node: Machine) -> float:
     """Ask a model for the time that a pod spends on a node before its work begins; 0 if it has no such method."""
     if not hasattr(model, "added_seconds"):
         return 0.0
-    return _checked(model, "added_seconds", (pod, node), 0, f"for pod {pod.key} on {node.name}", "seconds, 0 or more")
+    return _checked(model, "added_seconds", (pod, node), f"for pod {pod.key} on {node.name}", "seconds, 0 or more")
 
 
-def _checked(model: object, method: str, args: Sequence[object], lowest: float, context: str, expected: str) -> float:
+def _checked(model: object, method: str, args: Sequence[object], context: str, expected: str) -> float:
     name = f"{getattr(model, 'class_name', type(model).__name__)}.{method}"
     try:
         value: Any = getattr(model, method)(*args)
-        is_good = lowest <= value <= 1e9
+        is_good = 0 <= value <= 1e9
     except KschedError:
         raise
     except Exception as error:
@@ -165,15 +182,15 @@ UNIT: Final = 10**15
 
 
 class Ran(NamedTuple):
-    """A pod has run on ``node`` from ``begin`` to ``end``, and done ``work`` (ns). ``alone``: its speed there without
-    neighbours, as of the end. ``added``: the part of that time before its work began (ns)."""
+    """A pod has run on ``node`` from ``begin`` to ``end``, and done ``work`` (ns). ``alone_s``: how long that would
+    have taken without neighbours. ``added``: the part of its time before its work began (ns)."""
 
     pod: PodView
     node: str
     begin: int
     end: int
     work: int
-    alone: float
+    alone_s: float
     added: int = 0
 
 
@@ -190,10 +207,14 @@ class _Process:
 class _Run:
     """A running pod: its ``clock`` as of ``since``, its ``own`` speed and its effective ``pace``.
 
-    The clock stands still for the first ``added`` ns, during which ``since`` lies in the future.
+    The clock stands still for the first ``added`` ns, during which ``since`` lies in the future. A *period* lasts until
+    a signal changes that the model has read. ``alone`` is the pod's speed without neighbours in the present one.
     """
 
-    __slots__ = ("added", "began", "begin_clock", "clock", "gang", "node", "own", "pace", "processes", "since", "view")
+    __slots__ = (
+        *("added", "alone", "alone_s", "began", "begin_clock", "clock", "gang", "node", "own", "pace", "period"),
+        *("processes", "since", "view"),
+    )
 
     def __init__(self, view: RunningPod, node: str, now: int, clock: int, added: int) -> None:
         self.view = view
@@ -202,7 +223,11 @@ class _Run:
         self.added = added
         self.since = now + added
         self.clock = self.begin_clock = clock
-        self.own = self.pace = 0
+        self.own: int | None = None
+        self.pace: int | None = None
+        self.period = (self.since, clock)
+        self.alone: float | None = None
+        self.alone_s = 0.0
         self.gang: tuple[str, str] | None = None
         """Set if its speed depends on the other pods of its job."""
         self.processes: dict[RuntimeContainer, _Process] = {}
@@ -210,7 +235,7 @@ class _Run:
     def settle(self, now: int) -> None:
         """Move the clock on to ``now``."""
         if now > self.since:
-            self.clock += self.pace * (now - self.since)
+            self.clock += (self.pace or 0) * (now - self.since)
             self.since = now
 
 
@@ -258,6 +283,8 @@ class Work:
         """Clocks of pods that do not run now."""
         self._due: dict[str, Timer] = {}
         """Nodes whose pod speeds must be recomputed at this instant."""
+        self._expiries: dict[str, Timer] = {}
+        """By node, the next change of a signal on which the speeds of its pods depend."""
         self._reads_use = False
         """Whether the model has ever read usage. Until then, usage changes are ignored."""
 
@@ -350,6 +377,16 @@ class Work:
         run.settle(self._kernel.now)
         return _ns(run.clock)
 
+    def is_stalled(self, uid: str) -> bool:
+        """Return whether a pod has the speed 0, and no signal will change that the model has read."""
+        run = self._runs.get(uid)
+        return run is not None and run.pace == 0 and not self._expiries
+
+    @property
+    def reads_usage(self) -> bool:
+        """Whether speeds may change with the usage alone."""
+        return self._reads_use and self._usage is not None
+
     def forget(self, uid: str) -> None:
         """Drop a deleted pod."""
         self._stopped.pop(uid, None)
@@ -367,6 +404,8 @@ class Work:
         runs = self._on_node[node]
         if not runs:
             del self._on_node[node]
+            if node in self._expiries:
+                self._expiries.pop(node).cancel()
             return
         pods = [run.view for run in runs.values()]
         machine = self._machine(node, pods)
@@ -382,6 +421,37 @@ class Work:
             self._watch(self._usage, machine)
         for gang in gangs:
             self._keep_step(gang)
+        if node in self._expiries:
+            for run in runs.values():
+                self._speed_alone(run)
+
+    def _expire_at(self, node: str, change_ns: int) -> None:
+        timer = self._expiries.get(node)
+        if timer is None or change_ns < timer.time:
+            if timer is not None:
+                timer.cancel()
+            self._expiries[node] = self._kernel.call_at(change_ns, self._signal_changed, node, priority=DELIVERY)
+
+    def _signal_changed(self, node: str) -> None:
+        del self._expiries[node]
+        for run in self._on_node[node].values():
+            self._end_period(run)
+            if run.gang is not None:
+                self._job_speeds.pop(run.gang, None)
+        self._schedule_update(node)
+
+    def _speed_alone(self, run: _Run) -> float:
+        if run.alone is None:
+            run.alone = self._asked(run.view, self._machine(run.node, [run.view]), [])
+        return run.alone
+
+    def _end_period(self, run: _Run) -> None:
+        run.settle(self._kernel.now)
+        since, clock = run.period
+        alone = self._speed_alone(run)
+        run.alone_s += _ns(run.clock - clock) / SECOND / alone if alone else (run.since - since) / SECOND
+        run.period = (run.since, run.clock)
+        run.alone = None
 
     def _keep_step(self, gang: tuple[str, str]) -> None:
         """Apply the speed of the whole job to its pods and, in lockstep, that of the slowest of them."""
@@ -389,11 +459,12 @@ class Work:
         if not members:
             del self._gangs[gang]
             return
-        slowest = min((run.own for run in members.values() if run.own), default=0)
+        slowest = min((run.own for run in members.values() if run.own is not None), default=None)
         factor = self._job_speed(gang) if self._job_models else 1
         for run in members.values():
-            if pace := slowest if self._lockstep else run.own:
-                self._run_at(run, max(round(pace * factor), 1))
+            pace = slowest if self._lockstep else run.own
+            if pace is not None:
+                self._run_at(run, round(pace * factor))
 
     def _job_speed(self, gang: tuple[str, str]) -> float:
         if gang not in self._job_speeds:
@@ -419,6 +490,9 @@ class Work:
                 continue
             if container.process is not None:
                 container.process.cancel()
+                container.process = None
+            if not pace:
+                continue
             left = process.mark - run.clock - pace * (now - run.since)
             due = now + max((2 * left + pace) // (2 * pace), 0)  # the nearest ns
             container.process = self._kernel.call_at(due, self._finished, run, process, priority=END)
@@ -438,13 +512,13 @@ class Work:
             node = self._nodes[name]  # deleted, with pods that still run
         else:
             self._nodes[name] = node
-        return Machine(node, pods)
+        return Machine(node, pods, partial(self._expire_at, name))
 
     def _notify(self, run: _Run) -> None:
-        alone = self._asked(run.view, self._machine(run.node, [run.view]), [])
+        self._end_period(run)
         now = self._kernel.now
         added = min(run.added, now - run.began)
-        ran = Ran(run.view, run.node, run.began, now, _ns(run.clock - run.begin_clock), alone, added)
+        ran = Ran(run.view, run.node, run.began, now, _ns(run.clock - run.begin_clock), run.alone_s, added)
         for listener in self.on_stop:
             listener(ran)
 

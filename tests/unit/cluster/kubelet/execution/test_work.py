@@ -76,7 +76,7 @@ def test_speeds_that_no_float_can_hold_leave_no_trace_after_many_changes():
     (long,) = [ran for ran in ended if ran.pod.name == "long"]
     # A hundred times it did 1 s of work in 3 s.
     assert (long.begin, long.end, long.work) == (0, 1200 * SECOND, 1000 * SECOND)
-    assert isinstance(long, Ran) and long.alone == 1
+    assert isinstance(long, Ran) and long.alone_s == long.work / SECOND
 
 
 def test_random_neighbours_are_followed_as_a_simulation_in_small_steps_does():
