@@ -171,7 +171,7 @@ def backlog_plot(figures: dict[str, Any]) -> str:
     """Draw the cost of a burst against its number of jobs."""
     points = []
     for name, run in figures.items():
-        if burst := re.fullmatch(r"burst-(\d+)-(none|all)", name):
+        if burst := re.fullmatch(r"burst-(\d+)-(none|counted)", name):
             points.append((burst[2], int(burst[1]), run["cpu_s"]))
     return _log_log(BACKLOG_PLOT.stem, points, "decisions", "jobs in the burst", "CPU time of the command, s")
 

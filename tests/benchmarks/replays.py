@@ -100,7 +100,7 @@ def on_azure(**autoscaling: object) -> Workload:
 # Small workloads come first: a child's peak memory is at least that of this process.
 WORKLOADS = {
     **{f"burst-{jobs}-none": Workload(f"burst-{jobs}") for jobs in (250, 1000, 3000, 10000)},
-    **{f"burst-{jobs}-all": Workload(f"burst-{jobs}", "all") for jobs in (250, 1000, 3000)},
+    **{f"burst-{jobs}-counted": Workload(f"burst-{jobs}", "counted") for jobs in (250, 1000, 3000)},
     **{f"burst-{jobs}-queue": Workload(f"burst-{jobs}", policy=READS_QUEUE) for jobs in (1000, 10000)},
     "busy": Workload("busy-10000-40-288", policy=OWN_ORDER),
     "busy-more-nodes": Workload("busy-10000-400-288", policy=OWN_ORDER),
