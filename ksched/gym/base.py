@@ -31,9 +31,8 @@ from ksched.framework.jobs.job_choice import is_valid
 from ksched.gym.actions import Actions
 from ksched.gym.levels import Level
 from ksched.gym.rewards import Episode, OfResults, Reference, Step, Stepwise, primary_reward, reward_of
-from ksched.runs.direct.cluster import full_model_reasons
-from ksched.runs.direct.omitted import LeavesTableLoop, NeedsFullModel, watching_for_handovers
 from ksched.runs.feature import Setup
+from ksched.runs.route import Route
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import Simulation, setup_of
 from ksched.runs.source import trace_of
@@ -196,7 +195,6 @@ class PausedRun:
 
 
 RunT = TypeVar("RunT", bound=PausedRun)
-T = TypeVar("T")
 
 
 class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
@@ -213,7 +211,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         self._episodes, self._reward, self._actions = episodes, episodes.reward, actions
         self._run: RunT | None = None
         self._setups: dict[int, Setup] = {}
-        self._needs_full_model = False
+        self._route = Route(may_loop=self._may_loop)
         self._warned: set[str] = set()
 
     def _set_shapes(self, unscaled: Mapping[str, tuple[int, ...]] = {}, **shapes: tuple[int, ...]) -> None:
@@ -242,7 +240,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         super().reset(seed=seed)
         number, spec = self._episodes.choose(seed, self.np_random)
         if not self._reward.reads_decisions:
-            spec = replace(spec, config=spec.config | {"replay": spec.config["replay"] | {"decisions": "none"}})
+            spec = spec.recording("none")
         self._taken, self._earned = list[int](), 0.0
         return self._begin(number, spec)
 
@@ -256,21 +254,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         self._spec = replace(spec, plugin_hashes={})  # its plugins are loaded and cannot change
         self._reference = Reference(self._spec, self._episodes.keys)
         self._number = number
-        return self._on_a_route(self._observe)
-
-    def _on_a_route(self, action: Callable[[RunT], T], run: RunT | None = None) -> T:
-        """Act on the episode's run. If its route leaves out what that needs, repeat the episode on a fuller one."""
-        while True:
-            try:
-                with watching_for_handovers():
-                    return action(run or self._replay())
-            except LeavesTableLoop:
-                self._may_loop = False
-            except NeedsFullModel:
-                if self._needs_full_model:
-                    raise
-                self._needs_full_model = True
-            run = None
+        return self._route.follow(lambda: self._observe(self._replay()))
 
     def step(self, action: np.int64) -> Transition:
         """Apply an action and advance to the agent's next decision.
@@ -288,7 +272,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
             slot = int(action)
         except (TypeError, ValueError):
             raise InputError(f"action {action!r}: expected a number from 0 to {self._actions - 1}") from None
-        transition = self._on_a_route(lambda run: self._step(run, slot), self._run)
+        transition = self._route.follow(lambda: self._step(slot), self._replay)
         self._taken.append(slot)
         self._earned += transition[1]
         if transition[2] or transition[3]:
@@ -311,17 +295,9 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         self.close()
         spec = self._spec
         setup = setup_of(self._with_agent(spec), like=self._setups[self._number])
-        direct = not (self._needs_full_model or any(full_model_reasons(setup)))
         sampled = isinstance(self._reward, OfResults)
         with ignoring_division_by_zero, setup.copy.resumed():
-            simulation = Simulation(
-                spec,
-                lambda done, total: None,
-                setup=setup,
-                direct=direct,
-                takes_samples=sampled,
-                may_loop=self._may_loop,
-            )
+            simulation = self._route.simulation(spec, setup, takes_samples=sampled)
             with simulation.unknown_names, simulation.showing_features():
                 self._run = run = self._paused(simulation)
                 for action in self._taken:
@@ -330,7 +306,9 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
             run.level = self._reward.follow(simulation)
         return run
 
-    def _step(self, run: RunT, action: int) -> Transition:
+    def _step(self, action: int) -> Transition:
+        run = self._run
+        assert run is not None
         simulation, reward, invalid = run.simulation, 0.0, False
         if run.mask is not None:
             invalid = not is_valid(action, run.mask)

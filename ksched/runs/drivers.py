@@ -291,6 +291,9 @@ class Timestamp(TimedDriver):
             self._start.expect(arrival)
         if self._scales is not None:
             self._scales.arrived(arrival)
+        if self._rows is not None and arrival.workload == self.cluster.setup.followed_job:
+            self._ledger.counted_pods.store_all()  # so that the events which move its pods name the others
+            self._rows = None
         if self._rows is not None and self._rows.submit(arrival, proceeds):
             self._count_submission()
             return

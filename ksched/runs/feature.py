@@ -71,6 +71,7 @@ class Setup:
             shows them with those of the trace's import.
         traits: Those of the trace, if they are known without loading it.
         is_served: Whether other programs read the cluster through its HTTP interface.
+        followed_job: A job whose pods pass the api-server and the kubelets even on the direct path.
         energy: The experiment's power model, as far as the policy can read it.
     """
 
@@ -89,6 +90,7 @@ class Setup:
     input_records: list[WarningRecord] = field(default_factory=list)
     traits: TraceTraits | None = None
     is_served: bool = False
+    followed_job: str | None = None
     energy: EnergyOptions = field(default_factory=EnergyOptions)
 
     @property

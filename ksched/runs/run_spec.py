@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
@@ -114,6 +114,10 @@ class RunSpec:
         """The policy, if it is an external scheduler. ``scheduler`` is then a passive one with the default profile."""
         stored = self.config.get("policy", {}).get("external")
         return None if stored is None else ExternalScheduler(**stored)
+
+    def recording(self, decisions: str) -> RunSpec:
+        """Return the same run with another value of ``replay.decisions``."""
+        return replace(self, config={**self.config, "replay": {**self.config["replay"], "decisions": decisions}})
 
     @cached_property
     def group(self) -> str:

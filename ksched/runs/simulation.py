@@ -34,6 +34,7 @@ from ksched.runs.builder import AssembledCluster, source_hashes
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.direct.cluster import DirectCluster, full_model_reasons
 from ksched.runs.direct.loop.conditions import table_jobs
+from ksched.runs.direct.loop.driver import TableDriver
 from ksched.runs.direct.loop.job_loop import JobLoop
 from ksched.runs.direct.loop.table_loop import TableLoop
 from ksched.runs.direct.omitted import LeavesTableLoop, NeedsFullModel, OmittedFieldRead, watching_for_handovers
@@ -63,6 +64,7 @@ from ksched.traces.recorded.scaled_pools import recorded_nodes
 from ksched.traces.replaying.nodes import cluster_nodes, later_nodes
 from ksched.traces.replaying.remarks import remarks
 
+IN_TABLE_LOOP = "the table loop covers the run"
 _MANY_PODS = 200_000
 """Pods from which a run's memory matters more than the caches that the next run could reuse."""
 
@@ -141,7 +143,7 @@ def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, log: Pat
                     raise
                 continue
         if not_direct is None:
-            reason = "the table loop covers the run" if not_looped is None else f"not in the table loop: {not_looped}"
+            reason = IN_TABLE_LOOP if not_looped is None else f"not in the table loop: {not_looped}"
             return replace(output, path="direct", path_reason=reason)
         return replace(output, path_reason=not_direct)
 
@@ -349,6 +351,11 @@ class Simulation:
         for feature in feature_classes():
             facts.update(feature.run_facts(self._setup, self.cluster, self.unknown_names))
         return facts
+
+    @property
+    def loop(self) -> TableDriver | None:
+        """The table loop, if the run takes it."""
+        return self._driver if isinstance(self._driver, TableDriver) else None
 
     @property
     def is_over(self) -> bool:

@@ -20,9 +20,8 @@ _HINT = "to store its counts, run the experiment with `cluster: {full_model: tru
 def completed(spec: RunSpec, name: str, stored: pa.Table) -> pa.Table:
     """Return a table as the full model writes it. Raise InputError unless it agrees with the ``stored`` columns."""
     cluster = {**spec.config["cluster"], "full_model": True}
-    replay = {**spec.config["replay"], "decisions": "none"}
-    config = {**spec.config, "cluster": cluster, "replay": replay}
-    output = simulate(replace(spec, config=config, folder=None), lambda done, total: None)
+    config = {**spec.config, "cluster": cluster}
+    output = simulate(replace(spec, config=config, folder=None).recording("none"), lambda done, total: None)
     table: pa.Table = output.tables[name]
     filled = [column for column in stored.column_names if not stored[column].null_count]
     if not table.select(filled).equals(stored.select(filled)):

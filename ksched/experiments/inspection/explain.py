@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
+from functools import cached_property
 from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ksched.errors import InputError
-from ksched.experiments.inspection.recorded_choices import RecordedChoices, recall
+from ksched.experiments.inspection.queries import explain_in_loop
+from ksched.experiments.inspection.recorded_choices import RecordedChoices, recall, took_table_loop
 from ksched.experiments.inspection.reopen import RecordedRun, equals, find_pod, find_run
 from ksched.experiments.inspection.session import RunSession
 from ksched.experiments.inspection.specs import change_notes, check_experiment_exists, fallback_note, spec_of
@@ -23,10 +25,12 @@ from ksched.experiments.inspection.stored import (
 from ksched.framework import Decision
 from ksched.framework.explain.explanation import Explanation
 from ksched.runs.recording.decision_details import TOP
+from ksched.runs.run_spec import RunSpec
 
 if TYPE_CHECKING:
     import pandas as pd
 
+_EARLY_DECISIONS = 500
 _JOB_EVENTS = 6
 """The number of a job policy's latest decisions that an explanation lists."""
 
@@ -96,6 +100,8 @@ class RunExplainer:
 
     def _simulate(self, row: TableRow, fit_on: tuple[str, ...]) -> ExplainedDecision:
         number = row["seq"]
+        if (answer := self._from_loop(row, fit_on)) is not None:
+            return answer
         session = self._session_before(number)
         if session.position != number:
             raise InputError(
@@ -119,13 +125,29 @@ class RunExplainer:
             explanation = replace(explanation, in_run=outcome.rstrip("."))
         return ExplainedDecision(explanation, nodes)
 
+    def _from_loop(self, row: TableRow, fit_on: tuple[str, ...]) -> ExplainedDecision | None:
+        """Explain a late binding of an unchanged run without a session, which would check each decision before it."""
+        if self._session or self._failure or row["node"] is None or row["seq"] < _EARLY_DECISIONS:
+            return None
+        if not took_table_loop(self._run) or self._spec.run_id != self._run.run_id:
+            return None
+        answer = explain_in_loop(self._run, self._spec, row, fit_on)
+        if answer is None:
+            return None
+        decision = answer[0].decision
+        is_same = (decision.time_ns // 1000, decision.node) == (row["t_us"], row["node"])
+        return ExplainedDecision(*answer) if is_same and _same_reasons(decision, row) else None
+
+    @cached_property
+    def _spec(self) -> RunSpec:
+        return self._run.spec or spec_of(self._run, experiment=self._experiment, data=self._data)
+
     def _session_before(self, number: int) -> RunSession:
         if self._failure is not None and number >= self._failure[0]:
             raise self._failure[1]
         try:
             if self._session is None:
-                spec = self._run.spec or spec_of(self._run, experiment=self._experiment, data=self._data)
-                self._session = RunSession(spec, self._choices, change_notes(self._run, spec))
+                self._session = RunSession(self._spec, self._choices, change_notes(self._run, self._spec))
             return self._session.run_to(decision=number)
         except InputError as error:
             self._fail(error)

@@ -1,14 +1,15 @@
 """The timeline of one pod in a stored run: what each component did with it, and when.
 
 The run is re-simulated up to the pod's end, with passive observers at the api-server, the scheduling queue, the
-scheduler and the kubelets. Every decision is checked against the stored one. If the run is not reproduced, the timeline
-comes from the stored tables.
+scheduler and the kubelets. Only the pod's own job needs those; the others stay on the direct path. Every decision is
+checked against the stored one. If the run is not reproduced, the timeline comes from the stored tables.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
+from dataclasses import replace
 from itertools import pairwise
 from operator import itemgetter
 from pathlib import Path
@@ -28,13 +29,15 @@ from ksched.experiments.inspection.stored import LifeEvent, TableRow, describe_d
 from ksched.framework import ClusterEvent, Decision, SchedulingQueue
 from ksched.framework.queue import Place
 from ksched.objects import KubeObject, Pod
+from ksched.runs.route import Route
 from ksched.runs.run_spec import RunSpec
-from ksched.runs.simulation import Simulation
+from ksched.runs.simulation import Simulation, setup_of
 
 if TYPE_CHECKING:
     import pandas as pd
 
 _TIMES = ("t_create_us", "t_scheduled_us", "t_running_us", "t_finished_us", "t_end_us", "t_deleted_us")
+_UNINTERRUPTED = ("scheduled", "unschedulable", "pending")
 _NO_ATTEMPTS = "Scheduling attempts are not shown, because the run stored none (decisions: none)."
 _AFTERMATH_US = 1_000_000
 """How long to simulate after the last recorded change, to see its consequences, such as a finalizer's removal."""
@@ -120,14 +123,24 @@ def life(
     pods = found.rows("pods", equals("pod", key))
     try:
         spec = spec_of(found, experiment=experiment, data=data)
-        events, notes = _simulated_life(found, spec, pods), change_notes(found, spec)
+        events, notes = _life_on_route(found, spec, pods), change_notes(found, spec)
     except InputError as error:
         events = stored_life(found, pods)
         notes = (fallback_note(error), *([_NO_ATTEMPTS] if found.omits_decisions else []))
     return Life(key, f"{found.label} (run {found.run_id})", events, (*others, *notes))
 
 
-def _simulated_life(run: RecordedRun, spec: RunSpec, pods: Sequence[TableRow]) -> list[LifeEvent]:
+def _life_on_route(run: RecordedRun, spec: RunSpec, pods: Sequence[TableRow]) -> list[LifeEvent]:
+    """Keep all other jobs on the direct path, if the pod was never interrupted and that reproduces the run."""
+    route = Route()
+    if len(pods) == 1 and pods[0]["outcome"] in _UNINTERRUPTED:
+        with suppress(InputError):
+            return route.follow(lambda: _simulated_life(run, spec, pods, route))
+    route.may_be_direct = False
+    return _simulated_life(run, spec, pods, route)
+
+
+def _simulated_life(run: RecordedRun, spec: RunSpec, pods: Sequence[TableRow], route: Route) -> list[LifeEvent]:
     """Re-simulate up to the end of ``pods``. Raises InputError if decisions or the pods' times differ by then."""
     times = {pod[column] for pod in pods for column in _TIMES if pod.get(column) is not None}
     run_end_us = run.facts["t_end_us"]
@@ -141,7 +154,8 @@ def _simulated_life(run: RecordedRun, spec: RunSpec, pods: Sequence[TableRow]) -
             choices.check(simulation.recorder.decisions.attempts - 1, decision)
 
     with rare_collections():
-        simulation = Simulation(with_decisions(spec), lambda done, total: None)
+        recording = with_decisions(spec)
+        simulation = route.simulation(recording, replace(setup_of(recording), followed_job=pods[0]["workload"]))
         check_schedule = ScheduleCheck(run, simulation, stop_us) if run.omits_decisions else None
         with closing(simulation.cluster) as cluster, simulation.resumed():
             for scheduler in cluster.schedulers:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterator
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import replace
 from functools import lru_cache
 from heapq import merge
@@ -31,13 +31,14 @@ from ksched.experiments.inspection.reopen import RecordedRun, open_table, read_t
 from ksched.experiments.inspection.specs import spec_of
 from ksched.framework import Decision
 from ksched.framework.decide.invoke import ignoring_division_by_zero
-from ksched.runs.direct.cluster import full_model_reasons
-from ksched.runs.direct.omitted import NeedsFullModel, watching_for_handovers
+from ksched.runs.direct.omitted import LeavesTableLoop
+from ksched.runs.route import Route
 from ksched.runs.run_spec import RunSpec
-from ksched.runs.simulation import Simulation, setup_of
+from ksched.runs.simulation import IN_TABLE_LOOP, Simulation
 
 _MEASURES = ("feasible", "score")
 """Checked too, because a changed plugin may choose the same node for other reasons."""
+_ROWS_AT_ONCE = 256
 NOT_REPRODUCED = (
     "ksched or a plugin changed, or a plugin depends on the wall clock, a global random generator or the order of a set"
 )
@@ -86,6 +87,9 @@ class RecordedChoices:
         self._group: Callable[[int], pa.Table] = lambda index: table
         self._starts = [0]
         """The first ``seq`` of each row group."""
+        self._window = range(0)
+        self._rows: dict[int, dict[str, Any]] = {}
+        """Those whose ``seq`` is in the window."""
 
     @classmethod
     def read(cls, folder: Path) -> RecordedChoices:
@@ -134,9 +138,12 @@ class RecordedChoices:
     def _row(self, number: int) -> dict[str, Any] | None:
         if not 0 <= number < self.total:
             return None
-        group = self._group(bisect_right(self._starts, number) - 1)
-        rows = group.slice(np.searchsorted(group["seq"].to_numpy(), number), 1).to_pylist()
-        return rows[0] if rows and rows[0]["seq"] == number else None
+        if number not in self._window:
+            group = self._group(bisect_right(self._starts, number) - 1)
+            rows = group.slice(np.searchsorted(group["seq"].to_numpy(), number), _ROWS_AT_ONCE).to_pylist()
+            self._rows = {row["seq"]: row for row in rows}
+            self._window = range(number, max(self._rows, default=number) + 1)
+        return self._rows.get(number)
 
     def at(self, number: int) -> RecordedChoice | None:
         """Return the decision with this ``seq``, or None if it has no row."""
@@ -265,10 +272,12 @@ def _mismatch(difference: str) -> InputError:
 
 def with_decisions(spec: RunSpec) -> RunSpec:
     """Return a run that records its decisions: ``counted`` replaces ``none``, which has the same schedule."""
-    replay = spec.config["replay"]
-    if replay.get("decisions") != "none":
-        return spec
-    return replace(spec, config={**spec.config, "replay": {**replay, "decisions": "counted"}})
+    return spec.recording("counted") if spec.config["replay"].get("decisions") == "none" else spec
+
+
+def took_table_loop(run: RecordedRun) -> bool:
+    """Return whether a stored run was replayed in the table loop."""
+    return run.facts.get("path_reason") == IN_TABLE_LOOP
 
 
 def recall(
@@ -285,23 +294,37 @@ def recall(
         return run
     rebuilt = spec_of(run, experiment=experiment, data=data)
     run = replace(run, spec=rebuilt)
-    spec = with_decisions(rebuilt)
-    if next(full_model_reasons(setup_of(spec)), None) is None:
-        with suppress(NeedsFullModel), watching_for_handovers():
-            return replace(run, recalled=_decisions(run, spec, until_us, direct=True))
-    return replace(run, recalled=_decisions(run, spec, until_us, direct=False))
-
-
-def _decisions(run: RecordedRun, spec: RunSpec, until_us: float, *, direct: bool) -> pa.Table:
+    route = Route(may_loop=took_table_loop(run))
     with rare_collections(), ignoring_division_by_zero:
-        simulation = Simulation(spec, lambda done, total: None, direct=direct)
-        with closing(simulation.cluster), simulation.resumed():
+        table = route.follow(lambda: _decisions(run, route.simulation(with_decisions(rebuilt)), until_us))
+    return replace(run, recalled=table)
+
+
+def _decisions(run: RecordedRun, simulation: Simulation, until_us: float) -> pa.Table:
+    with closing(simulation.cluster), simulation.resumed():
+        recorder = simulation.recorder
+        check = None
+        if simulation.loop is None:
             simulation.retry_in_bulk()
-            recorder, check = simulation.recorder, ScheduleCheck(run, simulation, until_us)
-            rows, is_over = 0, False
-            while not is_over and recorder.decisions.rows == rows:
-                is_over = not simulation.step()
+            check = ScheduleCheck(run, simulation, until_us)
+        rows, is_over = 0, False
+        while not is_over and recorder.decisions.rows == rows:
+            is_over = not simulation.step()
+            if check is not None:
                 check(is_over=is_over)
-                if recorder.now_us <= until_us:
-                    rows = recorder.decisions.rows
-            return recorder.decisions.finished()
+            if recorder.now_us <= until_us:
+                rows = recorder.decisions.rows
+        decisions = recorder.decisions.finished()
+    if check is None and not _has_bindings(decisions, bindings(run), until_us):
+        raise LeavesTableLoop("the schedule differs, and only another route can tell where")
+    return decisions
+
+
+def _has_bindings(decisions: pa.Table, stored: pa.Table, until_us: float) -> bool:
+    """Return whether some decisions, each of which took effect at once, are the stored bindings up to a time."""
+
+    def listed(table: pa.Table, time: str) -> set[tuple[object, ...]]:
+        table = table.filter(pc.and_(table["node"].is_valid(), pc.less_equal(table[time], min(until_us, 2**62))))
+        return set(zip(*(table[name].to_pylist() for name in ("pod", time, "node")), strict=True))
+
+    return listed(decisions, "t_us") == listed(stored, "t_scheduled_us")

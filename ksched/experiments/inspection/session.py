@@ -1,8 +1,8 @@
 """Re-simulate a run up to any decision, to step through it, explain it or try another policy.
 
-A run is a function of its inputs, so re-simulation rebuilds any moment exactly; each decision is checked against the
-stored one. Queries use a copy of the scheduler's framework (ksched.framework.explain.twin), and so do not affect later
-decisions.
+A run is a function of its inputs, so re-simulation rebuilds any moment exactly, on the direct path if it can; each
+decision is checked against the stored one. Queries use a copy of the scheduler's framework
+(ksched.framework.explain.twin), and so do not affect later decisions.
 """
 
 from __future__ import annotations
@@ -10,8 +10,9 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from ksched.cluster.scheduler.stepper import Stepper
 from ksched.common.documents import merge
@@ -22,24 +23,25 @@ from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.experiments.inline import Inputs
 from ksched.experiments.inspection.chosen_policy import choose_policy
+from ksched.experiments.inspection.queries import explain_next
 from ksched.experiments.inspection.recorded_choices import RecordedChoices, ScheduleCheck, with_decisions
 from ksched.experiments.inspection.reopen import RecordedRun, find_run
 from ksched.experiments.inspection.specs import change_notes, spec_of, spec_of_fragments
-from ksched.framework import Cycle, Decision, Framework, QueuedPod, SchedulerConfiguration, load_configuration
-from ksched.framework.configure.global_generators import kept_generators
+from ksched.framework import Decision, QueuedPod, SchedulerConfiguration, load_configuration
 from ksched.framework.configure.profile import Profile
-from ksched.framework.explain.explain import explain
 from ksched.framework.explain.explanation import Explanation
-from ksched.framework.explain.twin import twin, with_args, with_plugin, with_weights
-from ksched.framework.protocols import is_shipped
+from ksched.framework.explain.twin import with_args, with_plugin, with_weights
+from ksched.runs.direct.omitted import unguarded_pod
 from ksched.runs.policies import ClusterTraits, complete
+from ksched.runs.route import Route
 from ksched.runs.run_spec import RunOutput, RunSpec
-from ksched.runs.simulation import Simulation
 from ksched.tables import PodView
 from ksched.units import SECOND
 
 if TYPE_CHECKING:
     import pandas as pd
+
+T = TypeVar("T")
 
 
 class RunSession:
@@ -68,7 +70,19 @@ class RunSession:
         self._warned: set[str] = set()
         self._recorded = recorded
         self._offset_ns = 0 if recorded is None else recorded.offset_us * 1000
+        self._route = Route()
+        self._route.follow(self._begin)
+
+    def _on_route(self, action: Callable[[], T]) -> T:
+        """Do something from the present position, in the full model if the direct path does not cover it."""
+        return self._route.follow(action, partial(self._begin_at, self.position))
+
+    def _begin_at(self, position: int) -> None:
         self._begin()
+        self._skip_failures_before(position)
+        while self.position < position and not self._over:
+            self._step()
+        self._skip_failures_before(0)
 
     def _begin(self) -> None:
         self._output: RunOutput | None = None
@@ -79,7 +93,7 @@ class RunSession:
         """Number of decisions made; also the number of the next one, its ``seq`` in the table ``decisions``."""
         self.decision: Decision | None = None
         """The decision made last."""
-        self._simulation = Simulation(with_decisions(self.spec), lambda done, total: None)
+        self._simulation = self._route.simulation(with_decisions(self.spec))
         self._check_schedule = None if self._schedule_of is None else ScheduleCheck(self._schedule_of, self._simulation)
         self._scheduler = self._simulation.scheduler
         if self._scheduler.peers:
@@ -145,6 +159,13 @@ class RunSession:
         Raises:
             InputError: The run is over, or the decision differs from the recorded one.
         """
+        pod = self.queued_pod
+        decision = self._on_route(self._step)
+        if decision.pod.uid == pod.uid:
+            decision.pod = pod
+        return decision
+
+    def _step(self) -> Decision:
         self._held()
         position = self.position
         with self._simulation.resumed(), self._simulation.unknown_names:
@@ -183,6 +204,11 @@ class RunSession:
         """
         if sum(given is not None for given in (decision, pod, time)) != 1:
             raise InputError("run_to needs one of decision=, pod= and time=")
+        return self._on_route(partial(self._run_to, decision, pod, attempt, time))
+
+    def _run_to(
+        self, decision: int | None, pod: str | None, attempt: int | None, time: float | str | None
+    ) -> RunSession:
         if decision is not None:
             return self._run_to_number(decision)
         if pod is not None:
@@ -222,9 +248,12 @@ class RunSession:
 
     def output(self) -> RunOutput:
         """Run to the end and return the simulation's output, with Arrow tables."""
+        return self._on_route(self._finished)
+
+    def _finished(self) -> RunOutput:
         with rare_collections(), self._simulation.resumed():
             while not self._over:
-                self.step()
+                self._step()
         if self._output is None:
             self._output = self._simulation.output()
         return self._output
@@ -250,7 +279,7 @@ class RunSession:
     def _run_until(self, there: Callable[[], bool], missing: str) -> RunSession:
         with rare_collections(), self._simulation.resumed():
             while not self._over and not there():
-                self.step()
+                self._step()
         self._simulation.copy.print_warnings()
         if self._over:
             raise InputError(f"{missing}: the run ends after {self.position} decisions, at {self.time_s:g} s")
@@ -345,28 +374,21 @@ class RunSession:
         return loaded.profile(name) or loaded.profiles[0]
 
     def _explained(self, profile: Profile | None, fit_on: Iterable[str]) -> Explanation:
-        held = self._held()
-        framework, moment = self._scheduler.state.cycle_of(held)
+        names = tuple(fit_on)
 
-        def new_query() -> tuple[Framework, PodView, Cycle]:
-            other = twin(framework, profile)
-            return other, held.pod, other.new_cycle(held.pod, now=moment.now, attempt=moment.attempt)
+        def query() -> Explanation:
+            held = self._held()
+            return explain_next(self._simulation, held.pod, held.attempts, names, profile)
 
-        # A plugin that the query adds uses the caller's modules, and the run's own plugins use its copy.
-        added = {plugin.cls for plugin in (profile or framework.profile).plugins()}
-        added -= {plugin.cls for plugin in framework.profile.plugins()}
-        modules = self._simulation.resumed() if all(map(is_shipped, added)) else self._simulation.showing_features()
-        # Two copies, because a stateful plugin may answer a second query differently.
-        with modules, kept_generators(), framework.objects.plugin_values.paused():
-            decider, pod, cycle = new_query()
-            explanation = explain(*new_query(), fit_on=fit_on, decision=decider.schedule(pod, cycle, top=5))
+        explanation = self._on_route(query)
+        explanation.decision.pod = self.queued_pod
         explanation.decision.time_ns += self._offset_ns
         return replace(explanation, notes=(*explanation.notes, *self._notes))
 
     @property
     def queued_pod(self) -> PodView:
         """The pod about to be decided, as plugins see it."""
-        return self._held().pod
+        return PodView(unguarded_pod(self._held().pod.pod))
 
 
 def open_run(

@@ -7,6 +7,7 @@ from typing import NamedTuple
 import pyarrow as pa
 
 from ksched.common.garbage import rare_collections
+from ksched.experiments.inspection.queries import explain_next
 from ksched.experiments.inspection.session import RunSession
 from ksched.framework.diagnostics.plugin_watch import PluginWatch
 from ksched.framework.explain.explanation import Explanation
@@ -38,6 +39,9 @@ class Trial(NamedTuple):
 
 class _CountingSession(RunSession):
     def trial(self) -> Trial:
+        return self._on_route(self._trial)
+
+    def _trial(self) -> Trial:
         simulation = self._simulation
         count_effects(simulation.frameworks(), share=1)
         pods: set[tuple[str, int]] = set()
@@ -48,8 +52,8 @@ class _CountingSession(RunSession):
             pod = self._held().pod
             pods.add((pod.workload, pod.index))  # a replacement is the same pod of the workload
             # An empty cluster shows little, and the end of a short run is not known in advance.
-            candidate = self.explain() if step.bit_count() == 1 else None
-            decision = self.step()
+            candidate = explain_next(simulation, pod, self._held().attempts, ()) if step.bit_count() == 1 else None
+            decision = self._step()
             if candidate is not None and (example is None or decision.feasible > 1):
                 example = candidate
         own_points = PluginWatch(simulation.plugins()).deciding_points()

@@ -39,7 +39,7 @@ from ksched.sim.kernel import Kernel
 from ksched.tables.pod_view import completion_index
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.replaying.pod_templates import pods_of
-from ksched.traces.replaying.replay import Arrival, PodRows
+from ksched.traces.replaying.replay import Arrival, PodRows, as_objects
 from ksched.traces.replaying.service_identity import table_identities
 from ksched.traces.replaying.specs import shapes_of
 from ksched.traces.times import daemon_rows
@@ -113,6 +113,8 @@ def _trace_reasons(setup: Setup) -> Iterator[str]:
     if claims_gpus(setup.replay):
         yield "pods claim their GPUs"
     is_recorded = is_cluster(setup.trace())
+    if setup.followed_job and not setup.is_timed:
+        yield "pods are followed, and have no kubelets"
     if not setup.is_timed:
         yield from _untimed_reasons(setup, is_recorded)
     supported = _SUPPORTED_SPEC
@@ -155,8 +157,8 @@ class DirectCluster(AssembledCluster):
     def __init__(self, setup: Setup, kernel: Kernel | None = None) -> None:
         self._source = source = setup_source(setup, direct=True)
         budgets = source.budget_specs()
-        self.runs_kubelets = setup.is_timed and bool(source.daemons or budgets)
-        self.has_workloads = is_cluster(setup.trace()) or bool(source.daemons)
+        self.runs_kubelets = setup.is_timed and bool(source.daemons or budgets or setup.followed_job)
+        self.has_workloads = is_cluster(setup.trace()) or bool(source.daemons or setup.followed_job)
         super().__init__(setup, kernel)
         self._pods.hides_covered_pods = bool(budgets) and not setup.is_timed
         self._port.may_lack_nodes = bool(source.node_changes or self._pods.scalers or not source.nodes())
@@ -219,6 +221,14 @@ class DirectCluster(AssembledCluster):
         super().close()
 
 
+def _followed(arrival: Arrival) -> Arrival:
+    """Return the arrival of a followed job with its objects."""
+    first = arrival.objects[0]
+    if type(first) is not PodRows or first.namespace or arrival.delete_ns is not None or None in arrival.run_ns:
+        raise NeedsFullModel("the pods that are followed are no plain job")
+    return arrival.with_objects(as_objects(arrival.workload, first, len(arrival.run_ns), False, None))
+
+
 class _DirectClient(WorkloadClient):
     """Sends pods to the store, workloads to their controllers and pod groups to the api-server.
 
@@ -231,6 +241,8 @@ class _DirectClient(WorkloadClient):
         super().__init__(cluster.api.client("trace"), cluster.processes)
         self._store = store
         self._jobs = jobs
+        self._scheduler = cluster.scheduler
+        self._followed = cluster.setup.followed_job
         self._budgets = Listers()
         for budget in budgets:
             self._budgets.put(budget)
@@ -250,6 +262,10 @@ class _DirectClient(WorkloadClient):
         return True
 
     def submit(self, arrival: Arrival, then: Then) -> None:
+        if arrival.workload == self._followed:
+            self._scheduler.cluster.stores_conditions = self._scheduler.state.messages.are_refreshed = True
+            super().submit(_followed(arrival), then)
+            return
         if self._is_covered(arrival):
             super().submit(arrival, then)
             return
@@ -265,6 +281,8 @@ class _DirectClient(WorkloadClient):
                 self._create_bare(arrival, position)
 
     def resubmit(self, arrival: Arrival, position: int, then: Then) -> None:
+        if arrival.workload == self._followed:
+            raise NeedsFullModel("a pod that is followed is submitted again")
         if self._is_covered(arrival):
             super().resubmit(arrival, position, then)
         else:

@@ -90,6 +90,11 @@ def guarded_pod(pod: Pod) -> Pod:
     return pod.replaced(metadata=guarded(pod.metadata), status=guarded(pod.status))
 
 
+def unguarded_pod(pod: Pod) -> Pod:
+    """Return a pod that may be read after its run. Its omitted fields are empty."""
+    return pod.replaced(metadata=copy_as(ObjectMeta, pod.metadata), status=copy_as(PodStatus, pod.status))
+
+
 @cache
 def _guarded_class(cls: Any) -> Any:
     prefix, omitted = _OMITTED[cls]

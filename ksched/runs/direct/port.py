@@ -44,7 +44,7 @@ class DirectPort(ApiServerPort):
 
     @property
     def shows_waiting(self) -> bool:
-        return bool(self._store.scalers)
+        return self.stores_conditions or bool(self._store.scalers)
 
     def require_conditions(self) -> None:
         if self.may_lack_nodes:

@@ -742,7 +742,7 @@ class _Submissions:
             if origin is not None and not pods.is_bare:
                 pods = _as_recorded(name, pods, origin)
             is_row = rows and (origin is None if pods.is_bare else not is_service)
-            objects = (pods,) if is_row else _as_objects(name, pods, size, is_service, origin)
+            objects = (pods,) if is_row else as_objects(name, pods, size, is_service, origin)
             arrivals.append(Arrival(time, objects, run, delete, name, censored, number, after.get(number, ())))
             if self._keeps_rows:
                 arrivals[-1].pod_rows = self.work.rows[self._members[start:stop]].tolist()
@@ -781,7 +781,8 @@ def _is_named_like_a_pod(names: list[str], sizes: Array) -> bool:
     return any(job in indexed and index.isdigit() for job, _, index in (name.rpartition("-") for name in names))
 
 
-def _as_objects(name: str, pods: PodRows, size: int, is_service: bool, origin: Origin | None) -> tuple[Any, ...]:
+def as_objects(name: str, pods: PodRows, size: int, is_service: bool, origin: Origin | None) -> tuple[Any, ...]:
+    """Build the Job, the Deployment or the bare pods of a workload."""
     if pods.is_bare:
         origin = origin if is_service or origin is None else origin._replace(owners=())
         return tuple([_from(origin, pods.bare_pod(name, position)) for position in range(size)])

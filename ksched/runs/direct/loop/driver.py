@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any, NoReturn
 
 from ksched.cluster.apiserver.client import Client
@@ -46,6 +46,11 @@ class TableDriver(TimedDriver):
         self._scheduler = cluster.scheduler
         self._table = cluster.scheduler.cache.table
         self._others = _NoQueue()
+        self._watchers: dict[int, Callable[[TablePod], object]] = {}
+
+    def watch(self, number: int, watcher: Callable[[TablePod], object]) -> None:
+        """Call a function before the plugins are asked about the pod in a row of the table ``pods``."""
+        self._watchers[number] = watcher
 
     def _open_books(self) -> None:
         super()._open_books()
@@ -56,6 +61,8 @@ class TableDriver(TimedDriver):
 
     def _choose(self, pod: TablePod) -> Placed | Rejected:
         """Filter and score the nodes for a pod."""
+        if pod.number in self._watchers:
+            self._watchers[pod.number](pod)
         cycle = self._framework.new_cycle(pod, now=self.kernel.now, attempt=pod.earlier_attempts + 1)
         cycle.others = self._others
         return self._framework.choose(pod, cycle, self._jobs.nodes_with_room, checks_gang=False)

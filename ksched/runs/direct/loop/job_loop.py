@@ -7,6 +7,8 @@ of :mod:`.job_rows`. :class:`~ksched.cluster.scheduler.job_level.JobLevel` speci
 from __future__ import annotations
 
 from array import array
+from bisect import bisect_right
+from collections.abc import Callable
 from heapq import heappop, heappush
 from typing import Any
 
@@ -26,6 +28,7 @@ from ksched.framework.jobs.states import ADMITTED
 from ksched.objects.gpu import device_annotations
 from ksched.runs.direct.loop.driver import TableDriver
 from ksched.runs.direct.loop.job_rows import JobRows, TraceRow
+from ksched.runs.direct.loop.table_jobs import TablePod
 from ksched.runs.direct.omitted import leave_table_loop
 from ksched.runs.jobs.ledger import CountedPods
 from ksched.runs.recording.columns import NEVER, numbers
@@ -87,6 +90,11 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
         self._pod_needs_cycle = needs_cycle.data
         self._needs_cycle = np.logical_or.reduceat(needs_cycle, first).data
         self._ends_at_once = (self._rows.shortest_ns == 0).data
+
+    def watch(self, number: int, watcher: Callable[[TablePod], object]) -> None:
+        super().watch(number, watcher)
+        self._pod_needs_cycle[number] = True
+        self._needs_cycle[bisect_right(self._rows.first, number) - 1] = True
 
     def step(self) -> bool:
         self._is_stepped = True
