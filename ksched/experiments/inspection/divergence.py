@@ -37,13 +37,13 @@ Runs with ``decisions: none`` are simulated again up to their first different bi
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import closing
-from dataclasses import asdict, dataclass
-from functools import partial
+from contextlib import closing, suppress
+from dataclasses import asdict, dataclass, replace
+from functools import cache, partial
 from itertools import chain
 from operator import itemgetter
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import pyarrow.compute as pc
 
@@ -56,8 +56,10 @@ from ksched.experiments.file import SEED
 from ksched.experiments.identity import canonical_json, sha256
 from ksched.experiments.inspection.diff import Row, compared
 from ksched.experiments.inspection.explain import RunExplainer
+from ksched.experiments.inspection.queries import LoopAnswers
 from ksched.experiments.inspection.recorded_choices import RecordedChoice, RecordedChoices, bindings, recall
 from ksched.experiments.inspection.reopen import RecordedRun, cells_of, check_known, read_table
+from ksched.experiments.inspection.specs import ReadStudy, read_study, spec_of
 from ksched.experiments.store import ResultStore, pretty_json
 from ksched.experiments.worker_process import prepare_for_runs
 
@@ -201,28 +203,45 @@ def _divergences(runs: list[RecordedRun], baseline: RecordedRun) -> list[Diverge
                 continue
             if _is_early(run, binding.time_us) and _is_early(baseline, binding.time_us):
                 until_us[run] = binding.time_us
-    if not until_us or (baseline_run := _recalled(baseline, max(until_us.values()))) is None:
+    if not until_us:
         return list(found.values())
-    theirs, departures = RecordedChoices.of(baseline_run), []
+    read = cache(read_study)
+    likely = {run: [(one.pod, one.time_us)] if (one := found[run]) else [] for run in until_us}
+    theirs = _side(baseline, max(until_us.values()), [*chain.from_iterable(likely.values())], read)
+    if theirs is None:
+        return list(found.values())
+    departures = []
     for run, time_us in until_us.items():
-        if (recalled := _recalled(run, time_us)) is not None:
-            mine = RecordedChoices.of(recalled)
-            number = mine.first_difference(theirs)
+        if (mine := _side(run, time_us, likely[run], read)) is not None:
+            number = mine.choices.first_difference(theirs.choices)
             # A recovered table ends early, which is no difference.
-            if number is not None and (found[run] is None or number < min(mine.total, theirs.total)):
-                departures.append((number, run, recalled, mine))
+            if number is not None and (found[run] is None or number < min(mine.choices.total, theirs.choices.total)):
+                departures.append((number, run, mine))
     # The baseline is simulated once, so divergences from it are visited in order of time.
-    with silenced(), closing(RunExplainer(baseline_run, theirs)) as explainer:
-        for number, run, recalled, mine in sorted(departures, key=itemgetter(0)):
-            found[run] = _divergence(recalled, explainer, (mine, theirs), number)
+    with silenced(), closing(theirs.explainer):
+        for number, run, mine in sorted(departures, key=itemgetter(0)):
+            with closing(mine.explainer):
+                found[run] = _divergence(mine, theirs, number)
     return list(found.values())
 
 
-def _recalled(run: RecordedRun, until_us: int) -> RecordedRun | None:
+class _Side(NamedTuple):
+    choices: RecordedChoices
+    explainer: RunExplainer
+
+
+def _side(run: RecordedRun, until_us: int, likely: list[tuple[str, int]], read: ReadStudy) -> _Side | None:
+    """Open a run's decisions up to a time. If that takes a replay, explain the ``likely`` pods and times in passing."""
+    with suppress(InputError):  # the explainer reports it
+        run = replace(run, spec=spec_of(run, read=read))
+    answers = LoopAnswers(run, likely) if run.omits_decisions else None
     try:
-        return recall(run, until_us)
+        with silenced():
+            run = run if answers is None else recall(run, until_us, watch=answers.watch)
     except InputError:
         return None
+    choices = RecordedChoices.of(run)
+    return _Side(choices, RunExplainer(run, choices, answers_of_recall=answers))
 
 
 def _is_early(run: RecordedRun, time_us: int) -> bool:
@@ -279,9 +298,8 @@ def _entry(pair: Pair, divergence: Divergence | None) -> dict[str, Any]:
     }
 
 
-def _divergence(
-    run: RecordedRun, baseline: RunExplainer, choices: tuple[RecordedChoices, RecordedChoices], number: int
-) -> Divergence:
+def _divergence(policy: _Side, baseline: _Side, number: int) -> Divergence:
+    choices = policy.choices, baseline.choices
     mine, other = (side.at(number) for side in choices)
     shown = (
         mine or other or RecordedChoice(0, "", 0, "", None)
@@ -293,9 +311,8 @@ def _divergence(
             note = f"{name} repeats an earlier failure"
     if note:
         return Divergence(*choice, nodes=0, feasible=(0, 0), note=note, rows=())
-    b, nodes_b = baseline.explain(number)
-    with silenced(), closing(RunExplainer(run, choices[0])) as explainer:
-        a, nodes_a = explainer.explain(number)
+    b, nodes_b = baseline.explainer.explain(number)
+    a, nodes_a = policy.explainer.explain(number)
     rows: tuple[Row, ...] = ()
     if nodes_a is None or nodes_b is None:
         note = (a if nodes_a is None else b).notes[0]

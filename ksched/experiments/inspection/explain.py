@@ -7,10 +7,10 @@ from dataclasses import replace
 from functools import cached_property
 from math import inf
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any
 
 from ksched.errors import InputError
-from ksched.experiments.inspection.queries import explain_in_loop
+from ksched.experiments.inspection.queries import ExplainedDecision, LoopAnswers
 from ksched.experiments.inspection.recorded_choices import RecordedChoices, recall, took_table_loop
 from ksched.experiments.inspection.reopen import RecordedRun, equals, find_pod, find_run
 from ksched.experiments.inspection.session import RunSession
@@ -27,19 +27,9 @@ from ksched.framework.explain.explanation import Explanation
 from ksched.runs.recording.decision_details import TOP
 from ksched.runs.run_spec import RunSpec
 
-if TYPE_CHECKING:
-    import pandas as pd
-
 _EARLY_DECISIONS = 500
 _JOB_EVENTS = 6
 """The number of a job policy's latest decisions that an explanation lists."""
-
-
-class ExplainedDecision(NamedTuple):
-    """An explanation and the state of the nodes before the decision; ``nodes`` is None without re-simulation."""
-
-    explanation: Explanation
-    nodes: pd.DataFrame | None
 
 
 class RunExplainer:
@@ -51,8 +41,10 @@ class RunExplainer:
         choices: RecordedChoices,
         experiment: Path | str | None = None,
         data: Path | str | None = None,
+        answers_of_recall: LoopAnswers | None = None,
     ) -> None:
         check_experiment_exists(experiment)
+        self._answers_of_recall = answers_of_recall
         self._run = run
         self._choices = choices
         self._experiment = experiment
@@ -126,17 +118,23 @@ class RunExplainer:
         return ExplainedDecision(explanation, nodes)
 
     def _from_loop(self, row: TableRow, fit_on: tuple[str, ...]) -> ExplainedDecision | None:
-        """Explain a late binding of an unchanged run without a session, which would check each decision before it."""
-        if self._session or self._failure or row["node"] is None or row["seq"] < _EARLY_DECISIONS:
+        """Explain a binding without a session, which would check each decision before it."""
+        answers = self._answers_of_recall
+        is_late = row["seq"] >= _EARLY_DECISIONS and not (self._session or self._failure)
+        if answers is None and is_late and row["node"] and self._is_unchanged_loop():
+            answers = LoopAnswers(self._run, [(row["pod"], row["t_us"])], fit_on)
+            answers.replay(self._spec)
+        answer = answers and answers.found.get((row["pod"], row["attempt"]))
+        if not (answer and row["node"]):
             return None
-        if not took_table_loop(self._run) or self._spec.run_id != self._run.run_id:
+        explanation = answer.explanation
+        if explanation.decision.node != row["node"] or not _same_reasons(explanation.decision, row):
             return None
-        answer = explain_in_loop(self._run, self._spec, row, fit_on)
-        if answer is None:
-            return None
-        decision = answer[0].decision
-        is_same = (decision.time_ns // 1000, decision.node) == (row["t_us"], row["node"])
-        return ExplainedDecision(*answer) if is_same and _same_reasons(decision, row) else None
+        notes = (*explanation.notes, *change_notes(self._run, self._spec))
+        return answer._replace(explanation=replace(explanation, notes=notes))
+
+    def _is_unchanged_loop(self) -> bool:
+        return took_table_loop(self._run) and self._spec.run_id == self._run.run_id
 
     @cached_property
     def _spec(self) -> RunSpec:
@@ -163,12 +161,14 @@ def _same_reasons(simulated: Decision, row: TableRow) -> bool:
     return simulated.top[:TOP] == candidates(row) and {each[:3] for each in simulated.rejections} == recorded
 
 
-def _recall_pod(run: RecordedRun, pod: TableRow, experiment: Path | str | None, data: Path | str | None) -> RecordedRun:
+def _recall_pod(
+    run: RecordedRun, pod: TableRow, experiment: Path | str | None, data: Path | str | None, answers: LoopAnswers
+) -> RecordedRun:
     """Recover the decisions up to a pod's last one, or report what the table ``pods`` says about it."""
     check_experiment_exists(experiment)
     until_us = next((pod[name] for name in ("t_scheduled_us", "t_end_us") if pod[name] is not None), inf)
     try:
-        return recall(run, until_us, experiment, data)
+        return recall(run, until_us, experiment, data, answers.watch)
     except InputError as error:
         stored = f"was bound to {pod['node']} at {until_us / 1e6:g} s" if pod["node"] else "was never bound"
         reason = f"; reason: {pod['reason']}" if pod["reason"] else ""
@@ -221,6 +221,7 @@ def explain_run(
         1   a10-0     66       66
         2  a100-0      0        0
     """
+    fit_on = tuple(fit_on)
     found = find_run(results, run, only=only, axes=axes)
     key, others = find_pod(found, pod)
     pods = found.rows("pods", equals("pod", key))
@@ -228,8 +229,10 @@ def explain_run(
     if history and not any(row["attempts"] for row in pods):
         note = f"{found.label}: its job was never admitted, so no node was tried (run {found.run_id})"
         return replace(unadmitted_explanation(found, pods[-1], fit_on), notes=(note, *others, *history))
+    answers = None
     if found.omits_decisions:
-        found = _recall_pod(found, pods[-1], experiment, data)
+        answers = LoopAnswers(found, [(key, pods[-1]["t_scheduled_us"])], fit_on)
+        found = _recall_pod(found, pods[-1], experiment, data, answers)
     choices = RecordedChoices.of(found)
     number = choices.last(key) if attempt is None else choices.find(key, attempt)
     streak, *following = (each for each in choices.about(key) if each.number >= number)
@@ -240,12 +243,12 @@ def explain_run(
         attempts = later.attempts[-1]
     if attempt is None:
         attempt = streak.attempts[-1]
-    explainer = RunExplainer(found, choices, experiment, data)
-    repeat = explainer.explain_repeat(number, attempt, tuple(fit_on)) if attempt > choice.attempt else None
+    explainer = RunExplainer(found, choices, experiment, data, answers)
+    repeat = explainer.explain_repeat(number, attempt, fit_on) if attempt > choice.attempt else None
     if repeat is None:
         attempt = choice.attempt
         t_us = choice.t_us
-        explanation = explainer.explain(number, tuple(fit_on)).explanation
+        explanation = explainer.explain(number, fit_on).explanation
     else:
         number, t_us, explanation = repeat
     note = f"{found.label}: decision {number} at {t_us / 1e6:g} s, attempt {attempt} of {attempts} (run {found.run_id})"

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from contextlib import closing
-from typing import TYPE_CHECKING
+from collections.abc import Collection, Iterable
+from contextlib import closing, suppress
+from functools import partial
+from typing import TYPE_CHECKING, NamedTuple
 
 import pyarrow.compute as pc
 
 from ksched.common.garbage import rare_collections
 from ksched.experiments.inspection.reopen import RecordedRun, read_table
-from ksched.experiments.inspection.stored import TableRow
 from ksched.framework import Cycle, Framework
 from ksched.framework.configure.global_generators import kept_generators
 from ksched.framework.configure.profile import Profile
@@ -49,44 +49,54 @@ def explain_next(
         return explain(*new_query(), fit_on=fit_on, decision=decider.schedule(pod, cycle, top=5))
 
 
-class _Answered(BaseException):
-    """Ends the replay. Its arguments are the answer."""
+class ExplainedDecision(NamedTuple):
+    """An explanation and the state of the nodes before the decision; ``nodes`` is None without re-simulation."""
+
+    explanation: Explanation
+    nodes: pd.DataFrame | None
 
 
-def explain_in_loop(
-    run: RecordedRun, spec: RunSpec, binding: TableRow, fit_on: Iterable[str]
-) -> tuple[Explanation, pd.DataFrame] | None:
-    """Explain a stored ``binding`` from the table loop, which records no decision on its way there.
+class LoopAnswers:
+    """The explanations that the table loop gives in passing, of the attempts to place some pods at given times (us).
 
-    Returns:
-        The explanation and the nodes; None if the loop does not cover the run, or does not reach the stored state.
+    Attributes:
+        found: By pod and attempt.
     """
-    from ksched.experiments.inspection import frames
 
-    def answer(pod: PodView) -> None:
-        if (pod.key, pod.earlier_attempts + 1) != (binding["pod"], binding["attempt"]):
-            return
+    def __init__(self, run: RecordedRun, wanted: Collection[tuple[str, int]], fit_on: tuple[str, ...] = ()) -> None:
+        self.found: dict[tuple[str, int], ExplainedDecision] = {}
+        self._run = run
+        self._wanted = wanted
+        self._fit_on = fit_on
+
+    def watch(self, simulation: Simulation) -> None:
+        """Collect them from a new simulation of the run."""
+        if simulation.loop is not None:
+            keys = read_table(self._run.folder, "pods", ["pod"])["pod"]
+            for number in {pc.index(keys, key).as_py() for key, _ in self._wanted} - {-1}:
+                simulation.loop.watch(number, partial(self._answer, simulation))
+
+    def _answer(self, simulation: Simulation, pod: PodView) -> None:
+        from ksched.experiments.inspection import frames
+
         table = simulation.scheduler.cache.table
-        if not _has_stored_pods(table, run, binding["t_us"]):
-            raise NeedsFullModel("the state differs from the stored one")
-        explanation = explain_next(simulation, pod, binding["attempt"], fit_on)
-        explanation.decision.pod = PodView(unguarded_pod(pod.pod))
-        raise _Answered(explanation, frames.nodes(table))
+        now_us = simulation.recorder.now_us
+        if (pod.key, now_us) in self._wanted and _has_stored_pods(table, self._run, now_us):
+            attempt = pod.earlier_attempts + 1
+            explanation = explain_next(simulation, pod, attempt, self._fit_on)
+            explanation.decision.pod = PodView(unguarded_pod(pod.pod))
+            self.found[pod.key, attempt] = ExplainedDecision(explanation, frames.nodes(table))
 
-    number = pc.index(read_table(run.folder, "pods", ["pod"])["pod"], binding["pod"]).as_py()
-    try:
-        with rare_collections(), ignoring_division_by_zero, watching_for_handovers():
+    def replay(self, spec: RunSpec) -> None:
+        """Collect them from a replay that records no decisions, and ends with the last of them."""
+        with suppress(NeedsFullModel), rare_collections(), ignoring_division_by_zero, watching_for_handovers():
             simulation = Route(may_loop=True).simulation(spec.recording("none"), takes_samples=False)
-            with closing(simulation.cluster), simulation.resumed():
+            with closing(simulation.cluster) as cluster, simulation.resumed():
                 if simulation.loop is not None:
-                    simulation.loop.watch(number, answer)
+                    self.watch(simulation)
+                    end_ns = 1000 * (max(time_us for _, time_us in self._wanted) + 1)
+                    cluster.kernel.call_at(end_ns, cluster.kernel.stop)
                     simulation.run()
-    except _Answered as answered:
-        explanation, nodes = answered.args
-        return explanation, nodes
-    except NeedsFullModel:
-        pass
-    return None
 
 
 def _has_stored_pods(table: NodeTable, run: RecordedRun, time_us: int) -> bool:

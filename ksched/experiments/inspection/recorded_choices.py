@@ -281,27 +281,35 @@ def took_table_loop(run: RecordedRun) -> bool:
 
 
 def recall(
-    run: RecordedRun, until_us: float = inf, experiment: Path | str | None = None, data: Path | str | None = None
+    run: RecordedRun,
+    until_us: float = inf,
+    experiment: Path | str | None = None,
+    data: Path | str | None = None,
+    watch: Callable[[Simulation], object] = lambda simulation: None,
 ) -> RecordedRun:
     """Return the run with its decisions, at least up to the first one after ``until_us``.
 
     A run that stored its decisions is returned as it is. ``experiment`` and ``data`` are as in :func:`spec_of`.
+    ``watch`` receives each simulation before it begins.
 
     Raises:
         InputError: An input is missing or has changed, or the stored schedule is not reproduced up to that time.
     """
     if not run.omits_decisions:
         return run
-    rebuilt = spec_of(run, experiment=experiment, data=data)
+    rebuilt = run.spec or spec_of(run, experiment=experiment, data=data)
     run = replace(run, spec=rebuilt)
     route = Route(may_loop=took_table_loop(run))
     with rare_collections(), ignoring_division_by_zero:
-        table = route.follow(lambda: _decisions(run, route.simulation(with_decisions(rebuilt)), until_us))
+        table = route.follow(lambda: _decisions(run, route.simulation(with_decisions(rebuilt)), until_us, watch))
     return replace(run, recalled=table)
 
 
-def _decisions(run: RecordedRun, simulation: Simulation, until_us: float) -> pa.Table:
+def _decisions(
+    run: RecordedRun, simulation: Simulation, until_us: float, watch: Callable[[Simulation], object]
+) -> pa.Table:
     with closing(simulation.cluster), simulation.resumed():
+        watch(simulation)
         recorder = simulation.recorder
         check = None
         if simulation.loop is None:

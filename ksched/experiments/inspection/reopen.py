@@ -38,7 +38,7 @@ class RecordedRun:
     recalled: pa.Table | None = field(default=None, repr=False)
     """Replaces the empty table ``decisions``; see :mod:`ksched.experiments.inspection.recorded_choices`."""
     spec: RunSpec | None = field(default=None, repr=False)
-    """From which they were recovered."""
+    """Its inputs, if they have been rebuilt."""
 
     @property
     def omits_decisions(self) -> bool:

@@ -7,7 +7,7 @@ has no paths: the copy of the experiment file in the result directory locates th
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from copy import deepcopy
 from dataclasses import replace
@@ -46,6 +46,8 @@ from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.replay_options import ReplayOptions
 from ksched.runs.run_spec import RunSpec, SchedulerSource
 from ksched.traces.table_source import source_name
+
+ReadStudy = Callable[[Path, Path, Path | None], tuple[Experiment, Workloads]]
 
 
 def one_cell(experiment: Experiment, axes: Mapping[str, str]) -> Experiment:
@@ -90,6 +92,7 @@ def spec_of_fragments(
     probes: Iterable[str] = (),
     cell: Cell | None = None,
     energy: EnergyOptions | None = None,
+    workloads: Workloads | None = None,
 ) -> RunSpec:
     """Plan one run from its ``policy``, ``trace`` and ``cluster`` fragments, whose paths are relative to ``file``.
 
@@ -108,7 +111,8 @@ def spec_of_fragments(
         path=file,
         document=_Fragments(fragments, file, cell),
     )
-    return make_plan(experiment, data=None if data is None else Path(data), only_draws=True).selected[0]
+    data = None if data is None else Path(data)
+    return make_plan(experiment, data=data, workloads=workloads, only_draws=True).selected[0]
 
 
 def check_experiment_exists(experiment: Path | str | None) -> None:
@@ -119,7 +123,23 @@ def check_experiment_exists(experiment: Path | str | None) -> None:
         )
 
 
-def spec_of(run: RecordedRun, *, experiment: Path | str | None = None, data: Path | str | None = None) -> RunSpec:
+def read_study(root: Path, file: Path, data: Path | None) -> tuple[Experiment, Workloads]:
+    """Read the experiment of a result directory. Its inputs are beside ``file``."""
+    kept = root / FILE
+    document = experiment_document(kept if kept.is_file() else file)
+    document.data = with_moved_files(document.data, root)
+    experiment = read_experiment(document, kept if kept.is_file() else file)
+    workloads = Workloads(file.resolve().parent, data)
+    return with_size_axis(experiment, workloads), workloads
+
+
+def spec_of(
+    run: RecordedRun,
+    *,
+    experiment: Path | str | None = None,
+    data: Path | str | None = None,
+    read: ReadStudy = read_study,
+) -> RunSpec:
     """Rebuild a stored run from its recorded settings.
 
     The result has the stored run's id only if neither code nor inputs changed. Callers must check its decisions.
@@ -128,6 +148,7 @@ def spec_of(run: RecordedRun, *, experiment: Path | str | None = None, data: Pat
         run: The stored run.
         experiment: The experiment file or its folder, if it was moved.
         data: The folder of public traces, if it was moved.
+        read: A cached :func:`read_study`, to rebuild many runs.
 
     Raises:
         InputError: The trace changed, or it or a plugin cannot be found, or the run is not reproducible.
@@ -141,7 +162,7 @@ def spec_of(run: RecordedRun, *, experiment: Path | str | None = None, data: Pat
     errors = []
     for file in experiment_files(root, experiment):
         try:
-            return _rebuilt(run, file, data)
+            return _rebuilt(run, file, data, read)
         except InputError as error:
             errors.append(error)
     raise InputError(
@@ -166,14 +187,10 @@ def experiment_files(root: Path, given: Path | str | None = None) -> list[Path]:
     return list(dict.fromkeys(places))
 
 
-def _rebuilt(run: RecordedRun, file: Path, data: Path | str | None) -> RunSpec:
+def _rebuilt(run: RecordedRun, file: Path, data: Path | str | None, read: ReadStudy) -> RunSpec:
     """Plan the run's cell from the experiment file, which finds its trace and plugins, then restore its settings."""
     facts = run.facts
-    kept = run.directory.root / FILE
-    document = experiment_document(kept if kept.is_file() else file)
-    document.data = with_moved_files(document.data, run.directory.root)
-    experiment = read_experiment(document, kept if kept.is_file() else file)
-    experiment = with_size_axis(experiment, Workloads(file.resolve().parent, None if data is None else Path(data)))
+    experiment, workloads = read(run.directory.root, file, None if data is None else Path(data))
     # A run of an earlier version of the experiment may have axis values that are gone.
     axes = {axis: value for axis, value in run.axes.items() if value in experiment.axis_values.get(axis, ())}
     (cell,) = expand(one_cell(experiment, axes))
@@ -188,7 +205,8 @@ def _rebuilt(run: RecordedRun, file: Path, data: Path | str | None) -> RunSpec:
 
     def plan(policy: Mapping[str, Any]) -> RunSpec:
         fragments = {"policy": policy, "trace": trace, "cluster": cluster}
-        return spec_of_fragments(fragments, seed, file, data, facts["config"]["probes"], cell, experiment.energy)
+        probes = facts["config"]["probes"]
+        return spec_of_fragments(fragments, seed, file, data, probes, cell, experiment.energy, workloads)
 
     try:
         planned = plan(cell.policy.data)

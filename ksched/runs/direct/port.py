@@ -46,6 +46,9 @@ class DirectPort(ApiServerPort):
     def shows_waiting(self) -> bool:
         return self.stores_conditions or bool(self._store.scalers)
 
+    def has_conditions(self, pod: PodView) -> bool:
+        return self.stores_conditions and pod.uid in self._store.in_api_server
+
     def require_conditions(self) -> None:
         if self.may_lack_nodes:
             hand_over("a plugin holds pods for admission while nodes come and go")
