@@ -82,8 +82,8 @@ def import_trace(
 
 
 def _import_dump(sources: Sequence[Path], output: Path | None, name: str | None, *, force: bool) -> None:
+    from ksched.experiments.inspection.manifests.dump_format import import_dump
     from ksched.traces import write_trace
-    from ksched.traces.formats.kubectl import import_dump
 
     trace = import_dump(sources, name)
     folder = output or Path(trace.name)

@@ -48,10 +48,14 @@ class TraceSource:
 def load_to_edit(source: Any, data: Path | None, *, gets_nodes: bool) -> Trace:
     """Load a trace as :func:`load_trace` does. If it ``gets_nodes``, its own are about to be replaced."""
     if gets_nodes and not isinstance(source, Trace) and (paths := dump_paths(source)):
-        from ksched.traces.formats.kubectl import load_dump
-
-        return load_dump(paths, gets_nodes=True)
+        return _load_dump(paths, gets_nodes=True)
     return load_trace(source, data=data)
+
+
+def _load_dump(paths: Sequence[Path], *, gets_nodes: bool = False) -> Trace:
+    read_files = trace_format("kubectl").read_files
+    assert read_files is not None
+    return read_files(paths, gets_nodes=gets_nodes)
 
 
 def load_trace(
@@ -92,9 +96,7 @@ def load_trace(
     if isinstance(source, Trace):
         return source
     if paths := dump_paths(source):
-        from ksched.traces.formats.kubectl import load_dump
-
-        return load_dump(paths)
+        return _load_dump(paths)
     if not isinstance(source, str | os.PathLike):
         raise InputError(
             f"expected the name or folder of a trace, found a value of type {type(source).__name__}",

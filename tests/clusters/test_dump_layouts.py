@@ -16,7 +16,7 @@ import ksched
 from ksched.cli.app import app
 from ksched.common import limits
 from ksched.errors import InputError
-from ksched.traces.formats.kubectl import import_dump
+from ksched.experiments.inspection.manifests.dump_format import import_dump
 from ksched.traces.kubernetes.recorded import unmodelled_constraints
 from tests.clusters.test_dump_files import small, zipped
 

@@ -9,10 +9,10 @@ import pytest
 import yaml
 
 import ksched
+from ksched.experiments.inspection.manifests.dump_format import import_dump
 from ksched.play.file import read_play
 from ksched.play.player import play
 from ksched.testing import make_node, make_pod
-from ksched.traces.formats.kubectl import import_dump
 from tests.live_cluster import fetch, start_ksched
 
 pytestmark = pytest.mark.slow

@@ -7,7 +7,7 @@ import yaml
 
 import ksched
 from ksched.errors import InputError
-from ksched.traces.formats.kubectl import import_dump
+from ksched.experiments.inspection.manifests.dump_format import import_dump
 
 pytestmark = pytest.mark.slow
 CONTAINERS = [{"name": "c", "image": "i", "resources": {"requests": {"cpu": "1"}}}]

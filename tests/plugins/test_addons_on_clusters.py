@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from ksched.common.programs import Program
+from ksched.experiments.inspection.manifests.dump_format import FORMAT
 from ksched.framework import load_configuration
 from ksched.serve.backend import Backend, InProcess
 from ksched.serve.handlers.router import RequestHandler
@@ -19,7 +20,6 @@ from ksched.serve.start import new_cluster
 from ksched.sim import SECOND
 from ksched.testing import make_node
 from ksched.traces import write_trace
-from ksched.traces.formats.kubectl import FORMAT
 from tests.plugins.groups import test_pod_group_resource as gangs
 from tests.plugins.shares.test_kueue_manifests import QUEUE, job, pod, profile, queues, service, template
 from tests.unit.experiments.small import columns, run_one

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from ksched.traces.formats.kubectl import import_dump
+from ksched.experiments.inspection.manifests.dump_format import import_dump
 from ksched.traces.prometheus.conversion import read_prometheus
 from tests.prometheus.exporter import series_of
 from tests.prometheus.reading import by_name, warnings_of

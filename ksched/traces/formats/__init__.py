@@ -32,6 +32,7 @@ class TraceFormat:
         read: Reads one of them, given the folder and its name.
         verified: Whether it was tested on real data, rather than synthetic rows.
         files: The files that it looks for.
+        read_files: Only for ``kubectl``, which also reads files that are given without the format's name.
     """
 
     name: str
@@ -40,6 +41,7 @@ class TraceFormat:
     read: Callable[[Path, str], Trace]
     verified: bool = True
     files: str = ""
+    read_files: Callable[..., Trace] | None = None
 
 
 def format_names() -> list[str]:

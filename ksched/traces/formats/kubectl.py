@@ -1,7 +1,6 @@
 """Read a snapshot from ``ksched snapshot`` or ``kubectl get nodes,pods,... -A -o json``, without finished pods.
 
 It over-represents long-lived pods and has no arrival rate, so a replay places all pods at once.
-Manifests of workloads without pods are read as the moment after they are applied.
 """
 
 from __future__ import annotations
@@ -9,12 +8,9 @@ from __future__ import annotations
 import warnings
 from collections import Counter, defaultdict
 from collections.abc import Sequence
-from functools import lru_cache
 from pathlib import Path
 
-from ksched.common.files import file_sha256
 from ksched.common.nouns import first_of
-from ksched.common.warning_record import OWN_ANNOTATIONS, Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.objects import (
     Deployment,
@@ -35,10 +31,9 @@ from ksched.objects.machinery.meta import condition_of
 from ksched.objects.machinery.selectors import matcher_of
 from ksched.objects.manifests import no_collections, objects_in
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, FINISHED, PENDING, RUNNING
-from ksched.traces.formats.raw_files import file_format, named_files, stem
-from ksched.traces.known_files import dump_files_in, is_pipe
+from ksched.traces.formats.raw_files import stem
+from ksched.traces.known_files import is_pipe
 from ksched.traces.kubernetes.allowed_fields import INDEX_FAILURES
-from ksched.traces.kubernetes.chosen_annotations import keeping_annotations, written_annotations
 from ksched.traces.kubernetes.cluster_record import UNREAD_BUDGETS, ClusterRecord, RecordedPod, seconds
 from ksched.traces.kubernetes.controllers import CONTROLLERS_VERSION, controller_manifests
 from ksched.traces.kubernetes.demand import count_resize, warn_of_autoscalers, warn_of_missing_requests
@@ -47,7 +42,7 @@ from ksched.traces.kubernetes.dump_files import DumpFiles
 from ksched.traces.kubernetes.inventory import EXPORT
 from ksched.traces.kubernetes.machines import as_static_pods, is_virtual, per_node_pods
 from ksched.traces.kubernetes.node_rows import usable_node
-from ksched.traces.kubernetes.queueing_kinds import CONFIGURATION, KUEUE_CONFIGURATION, GroupKind
+from ksched.traces.kubernetes.queueing_kinds import CONFIGURATION
 from ksched.traces.kubernetes.reduction import CLAIM, KINDS, Json, at, in_pod_group, namespace_of, selected_labels
 from ksched.traces.kubernetes.vendor_labels import SERVERLESS_POD, has_mark
 from ksched.traces.trace import Trace
@@ -56,7 +51,6 @@ SURVIVORS = "a snapshot of survivors: pods that were gone are missing, so long o
 _APPLIED = "workloads without pods: their replicas are created at once, by name unless shuffled, and never end"
 _READ_KINDS = {*KINDS, "Node", "Pod", Deployment.KIND, Job.KIND, HorizontalPodAutoscaler.KIND}
 _ANY_NO_SCHEDULE = {"operator": "Exists", "effect": "NoSchedule"}
-VARIANTS = named_files("kubectl/*.json", "kubectl/*.yaml", "cluster.json")
 
 
 @no_collections()
@@ -85,27 +79,6 @@ def read_dump(dump: DumpFiles, record: ClusterRecord) -> list[KubeObject]:
     return objects
 
 
-def _read(path: Path, variant: str) -> Trace:
-    return import_dump([path], variant)
-
-
-def load_dump(paths: Sequence[Path], *, gets_nodes: bool = False) -> Trace:
-    """Import a dump for a study, unless it is the unchanged file or folder of the last call, as in a sweep."""
-    if len(paths) > 1 or is_pipe(paths[0]):
-        return import_dump(paths, gets_nodes=gets_nodes, keeps_own=True)
-    files = dump_files_in(paths[0]) if paths[0].is_dir() else paths
-    try:
-        digests = tuple(map(file_sha256, files))
-    except OSError as error:
-        raise InputError(f"cannot be read: {error.strerror}", where=str(error.filename)) from None
-    return _cached_dump(paths[0], digests, gets_nodes)
-
-
-@lru_cache(maxsize=1)
-def _cached_dump(path: Path, digests: tuple[str, ...], gets_nodes: bool) -> Trace:
-    return import_dump([path], gets_nodes=gets_nodes, keeps_own=True)
-
-
 def dump_name(paths: Sequence[Path]) -> str:
     """Name a dump after its file or folder, if it has only one."""
     if len(paths) > 1 or is_pipe(paths[0]):
@@ -113,35 +86,12 @@ def dump_name(paths: Sequence[Path]) -> str:
     return stem(paths[0].resolve())
 
 
-@no_collections()
-def import_dump(
-    paths: Sequence[Path], name: str | None = None, *, gets_nodes: bool = False, keeps_own: bool = False
+def trace_of(
+    dump: DumpFiles, record: ClusterRecord, objects: list[KubeObject], name: str, *, are_applied: bool
 ) -> Trace:
-    """Import files, folders and pipes (``-`` is standard input) as one dump. Errors name the file and the object.
-
-    A dump without Nodes keeps its selectors only if it ``gets_nodes`` afterwards, since no proposed node matches them.
-    If it ``keeps_own`` annotations, plugins can read those that the user wrote in manifests.
-    """
-    dump = DumpFiles(paths)
-    record = ClusterRecord(keep_selectors=gets_nodes)
-    objects = read_dump(dump, record)
-    own = written_annotations(objects) if keeps_own else []
-    if not own:
-        return _trace_of(dump, record, objects, name or dump_name(paths))
-    with keeping_annotations(own):
-        trace = _trace_of(dump, record, objects, name or dump_name(paths))
-    note = WarningRecord(OWN_ANNOTATIONS, f"annotations kept for plugins: {first_of(own, 5)}", rank=Rank.NOTE)
-    trace.manifest = trace.manifest.with_notes([note])
-    return trace
-
-
-def _trace_of(dump: DumpFiles, record: ClusterRecord, objects: list[KubeObject], name: str) -> Trace:
+    """Build the trace of a dump's objects. If they ``are_applied``, the model's controllers have created the pods."""
     drops = Counter[str]()
-    origin = SURVIVORS
-    if not (dump.bound_pods or has_run(objects)):
-        objects = _apply(objects, record, dump)
-        if has_run(objects):  # controllers have created pods
-            origin = _APPLIED
+    origin = _APPLIED if are_applied else SURVIVORS
     # In the api-server's order, so that the order of the files decides only who gets a scarce quota.
     objects.sort(key=lambda obj: obj.key)
     pods = [found for found in objects if isinstance(found, Pod)]
@@ -167,7 +117,7 @@ def _trace_of(dump: DumpFiles, record: ClusterRecord, objects: list[KubeObject],
         label for node in nodes for label in (*node.metadata.labels.items(), ("metadata.name", node.name))
     )
     tied = set()
-    pinned = _pinned_pods(objects, are_applied=origin == _APPLIED)
+    pinned = _pinned_pods(objects, are_applied=are_applied)
     devices = DeviceClaims(objects)
     for pod in pods:
         if reason := _reason_to_drop(pod):
@@ -227,40 +177,6 @@ def has_run(objects: Sequence[KubeObject]) -> bool:
     return any(pod.metadata.uid or pod.metadata.controller or pod.spec.node_name for pod in pods)
 
 
-def _apply(objects: Sequence[KubeObject], record: ClusterRecord, dump: DumpFiles) -> list[KubeObject]:
-    """Add the pods of workloads, and leave out with a warning those that admission or Kueue does not let in."""
-    from ksched.experiments.inspection.manifests.first_pods import with_first_pods
-
-    where = dump.where
-    queues = [manifest for manifest in dump.configuration if GroupKind.of(manifest) in KUEUE_CONFIGURATION]
-    try:
-        applied = with_first_pods(_with_min_replicas(objects), where, queues)
-    except InputError as error:
-        if any(isinstance(obj, Pod) for obj in objects):  # these can be compared without the workloads
-            record.warn("refused-pods", f"no workload gets pods and no Pod is checked, since {error.message}")
-            return list(objects)
-        raise InputError(error.message, where=error.where or where, hint=error.hint) from None
-    if applied is None:
-        return list(objects)
-    if not any(isinstance(obj, Pod) for obj in applied.objects):
-        for submission in applied.submissions:
-            _raise_without_pods(submission.source, submission.refusal or submission.hold, where)
-    for text in applied.warnings:
-        record.warn("unmodelled-queueing", text)
-    refused = [one for one in applied.submissions if one.refusal and isinstance(one.source, Pod)]
-    if refused:
-        text = f"the api-server refuses Pods ({len(refused):,}), such as {refused[0].source.key}: {refused[0].refusal}"
-        record.warn("refused-pods", text, count=len(refused), names=[one.title for one in refused])
-    for submission in applied.submissions:
-        if submission.refusal and not isinstance(submission.source, Pod):
-            text = f"{submission.title} lacks pods: {submission.refusal}"
-            record.warn("refused-pods", text, names=[submission.title])
-    if held := [one for one in applied.submissions if one.hold]:
-        text = f"workloads wait in Kueue ({len(held):,}), so their pods are left out, such as {held[0].title}: "
-        record.warn("refused-pods", f"{text}{held[0].hold}", count=len(held), names=[one.title for one in held])
-    return applied.objects
-
-
 def _pinned_pods(objects: Sequence[KubeObject], *, are_applied: bool) -> set[str]:
     """Return the keys of the pods whose node their template names. Of applied manifests, no other pod has one."""
     templates: dict[tuple[str | None, ...], str | None] = {}
@@ -274,37 +190,6 @@ def _pinned_pods(objects: Sequence[KubeObject], *, are_applied: bool) -> set[str
         if are_applied or templates.get((owner.kind, pod.namespace, owner.name)) == pod.spec.node_name:
             pinned.add(pod.key)
     return pinned
-
-
-def _raise_without_pods(source: KubeObject, reason: str | None, where: str) -> None:
-    """Raise InputError if there is a reason why a Pod or workload adds no pod."""
-    title = f"{source.KIND} {source.key}"
-    if reason and isinstance(source, Pod):
-        raise InputError(f"holds no Pods that are admitted, such as {source.key}: {reason}", where=where)
-    if reason:
-        raise InputError(f"holds no Pods, and {title} gets none: {reason}", where=where)
-    if isinstance(source, Job) and source.spec.suspend:
-        hint = "remove spec.suspend, or add the ClusterQueue and LocalQueue of Kueue that its label names"
-        raise InputError(f"holds no Pods, and {title} is suspended", where=where, hint=hint)
-
-
-def _with_min_replicas(objects: Sequence[KubeObject]) -> list[KubeObject]:
-    """Scale workloads up to the minimum of their HorizontalPodAutoscalers, which act on it without any metrics."""
-    minimums: dict[tuple[str | None, ...], int] = {}
-    for obj in objects:
-        if isinstance(obj, HorizontalPodAutoscaler):
-            reference = obj.spec.scale_target_ref
-            target = (obj.namespace or DEFAULT_NAMESPACE, reference.kind, reference.name)
-            minimums[target] = max(minimums.get(target, 1), obj.spec.min_replicas or 1)
-    scaled = list(objects)
-    for position, obj in enumerate(objects):
-        if not isinstance(obj, Deployment | ReplicaSet | StatefulSet):
-            continue
-        minimum = minimums.get((obj.namespace or DEFAULT_NAMESPACE, obj.KIND, obj.name), 1)
-        replicas = 1 if obj.spec.replicas is None else obj.spec.replicas
-        if 0 < replicas < minimum:  # zero replicas turn autoscaling off
-            scaled[position] = obj.replaced(spec=obj.spec.replaced(replicas=minimum))
-    return scaled
 
 
 def _on_machines(record: ClusterRecord, nodes: list[Node], pods: list[Pod], where: str) -> tuple[list[Node], list[Pod]]:
@@ -481,12 +366,3 @@ def _warn_of_unread_budgets(record: ClusterRecord, dump: DumpFiles, objects: Seq
     if names := sorted("/".join(key) for key in dump.budgets - read):
         text = f"PodDisruptionBudgets cannot be read ({len(names):,}, such as {names[0]})"
         record.warn(UNREAD_BUDGETS, text, count=len(names), names=names)
-
-
-FORMAT = file_format(
-    "kubectl",
-    "A cluster's objects as kubectl prints them",
-    VARIANTS,
-    _read,
-    files="kubectl/*.json, kubectl/*.yaml, cluster.json",
-)

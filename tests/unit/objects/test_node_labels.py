@@ -7,12 +7,12 @@ import json
 import pandas as pd
 import pytest
 
+from ksched.experiments.inspection.manifests.dump_format import FORMAT
 from ksched.objects.manifests import parse
 from ksched.objects.node_labels import registered, with_well_known_labels
 from ksched.objects.wellknown import ARCH_LABEL, HOSTNAME_LABEL, OS_LABEL, REGION_LABEL, ZONE_LABEL
 from ksched.testing import make_node, make_pod
 from ksched.traces import from_jobs
-from ksched.traces.formats.kubectl import FORMAT
 from ksched.traces.replaying.nodes import cluster_nodes
 
 KUBELET = {OS_LABEL: "linux", ARCH_LABEL: "amd64", "beta.kubernetes.io/os": "linux", "beta.kubernetes.io/arch": "amd64"}

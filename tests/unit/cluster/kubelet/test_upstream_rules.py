@@ -6,6 +6,7 @@ import pyarrow as pa
 import pytest
 
 from ksched.cluster.kubelet.node.volumes import unbound_claim
+from ksched.experiments.inspection.manifests.dump_format import import_dump
 from ksched.objects import ManifestWarning, Pod
 from ksched.objects.core.pod import EphemeralContainer
 from ksched.objects.core.storage import PersistentVolumeClaim
@@ -13,7 +14,6 @@ from ksched.sim import SECOND
 from ksched.testing import Cluster, make_node, make_pod
 from ksched.traces import load_trace, write_trace
 from ksched.traces.build import table_of
-from ksched.traces.formats import kubectl
 from ksched.traces.schema import TABLES
 from ksched.traces.trace import Trace
 from tests.unit.cluster.kubelet.node.test_limits_and_preemption import BEHAVIOR, container, critical, states
@@ -174,7 +174,7 @@ def test_an_import_and_its_run_warn_of_lost_fields(tmp_path):
     spec = {"containers": [container()], "activeDeadlineSeconds": 5, "resources": {"limits": {"cpu": 1}}, **SIZE_LIMIT}
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": spec}
     (tmp_path / "cluster.json").write_text(json.dumps([make_node("n").to_dict(), pod]))
-    trace = kubectl._read(tmp_path / "cluster.json", "cluster")
+    trace = import_dump([tmp_path / "cluster.json"], "cluster")
     write_trace(trace, tmp_path / "trace")
     warnings = run_one(tmp_path, {"mode": "snapshot"}).warnings
     for field in ("activeDeadlineSeconds", "sizeLimit"):

@@ -11,13 +11,13 @@ import ksched
 from ksched.errors import InputError
 from ksched.experiments.file import SEED
 from ksched.experiments.inline import Inputs
+from ksched.experiments.inspection.manifests.dump_format import import_dump
 from ksched.experiments.study.planner import Planner
 from ksched.report.analysis.diagnosis import fingerprint, seed_variation
 from ksched.report.data.results import RunTables
 from ksched.report.statistics.signed_ranks import typical_change
 from ksched.runs.replay_options import ReplayOptions, make_replay
 from ksched.traces import from_jobs
-from ksched.traces.formats.kubectl import import_dump
 from ksched.traces.replaying.submission_order import drawn_ranks
 from tests.clusters.dumps import HOST, REQUIRED, Dump
 
