@@ -43,7 +43,13 @@ def answers(results, pods):
     texts = []
     for pod in pods:
         found = ksched.explain_run(results, pod)
-        texts += [ksched.life(results, pod).text(), repr(found), found.score_table().to_csv(), *found.notes]
+        texts += [
+            ksched.life(results, pod).text(),
+            found.answer,
+            found.state,
+            found.score_table().to_csv(),
+            *found.notes,
+        ]
     return "\n".join(texts)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from contextlib import closing, suppress
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -46,7 +47,9 @@ def explain_next(
     # Two copies, because a stateful plugin may answer a second query differently.
     with modules, kept_generators(), framework.objects.plugin_values.paused():
         decider, _, cycle = new_query()
-        return explain(*new_query(), fit_on=fit_on, decision=decider.schedule(pod, cycle, top=5))
+        explanation = explain(*new_query(), fit_on=fit_on, decision=decider.schedule(pod, cycle, top=5))
+    explanation.decision.pod = PodView(unguarded_pod(pod.pod))  # a row needs its cluster
+    return replace(explanation, pod=explanation.decision.pod)
 
 
 class ExplainedDecision(NamedTuple):
@@ -84,7 +87,6 @@ class LoopAnswers:
         if (pod.key, now_us) in self._wanted and _has_stored_pods(table, self._run, now_us):
             attempt = pod.earlier_attempts + 1
             explanation = explain_next(simulation, pod, attempt, self._fit_on)
-            explanation.decision.pod = PodView(unguarded_pod(pod.pod))
             self.found[pod.key, attempt] = ExplainedDecision(explanation, frames.nodes(table))
 
     def replay(self, spec: RunSpec) -> None:

@@ -381,7 +381,6 @@ class RunSession:
             return explain_next(self._simulation, held.pod, held.attempts, names, profile)
 
         explanation = self._on_route(query)
-        explanation.decision.pod = self.queued_pod
         explanation.decision.time_ns += self._offset_ns
         return replace(explanation, notes=(*explanation.notes, *self._notes))
 
