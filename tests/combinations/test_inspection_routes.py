@@ -23,7 +23,7 @@ class ReadsConditions:
         return nodes.free("cpu") * 0 + (len(pod.pod.status.conditions) if pod.job == "j20" else 0)
 
 
-def stored(tmp_path, seed, policy):
+def stored(tmp_path, seed, policy, **given):
     rng = Random(seed)
     grid = rng.choice([1, 20])
     has_gangs = rng.random() < 0.4
@@ -31,10 +31,18 @@ def stored(tmp_path, seed, policy):
     for number in range(30):
         pods = rng.choice([1, 1, 2, 3])
         job = {"name": f"j{number}", "submit_s": rng.randrange(0, 400, grid), "run_s": rng.randrange(20, 200, grid)}
-        jobs.append(job | {"cpu_cores": rng.choice([1, 2, 4]), "pods": pods, "gang_min": pods if has_gangs else 1})
+        jobs.append(
+            job
+            | {
+                "cpu_cores": rng.choice([1, 2, 4]),
+                "mem_gb": rng.choice([1, 20, 40]),
+                "pods": pods,
+                "gang_min": pods if has_gangs else 1,
+            }
+        )
     nodes = pd.DataFrame({"name": list("abcd"), "cpu": [4, 8, 8, 6], "mem_gb": 64})
     replay = {"decisions": rng.choice(["none", "counted", "all"]), "expand": rng.choice(["pods", "workloads"])}
-    keys = {"nodes": nodes, "replay": replay, "output": tmp_path / "out", "jobs": 1, "progress": False}
+    keys = {"nodes": nodes, "replay": replay | given, "output": tmp_path / "out", "jobs": 1, "progress": False}
     result = ksched.evaluate({"p": policy}, pd.DataFrame(jobs), defaults="fixed", **keys)
     return tmp_path / "out", rng.sample(sorted(set(result.table("pods")["pod"])), 4)
 
@@ -64,8 +72,9 @@ def test_life_and_explain_equal_the_full_models(tmp_path, monkeypatch, seed):
 
 
 @pytest.mark.parametrize("policy", ["default", "FirstFit+fcfs"])
-def test_a_plain_table_needs_neither_a_session_nor_the_full_model(tmp_path, monkeypatch, policy):
-    results, pods = stored(tmp_path, 0, policy)
+@pytest.mark.parametrize("decisions", ["none", "counted"])
+def test_a_plain_table_needs_neither_a_session_nor_the_full_model(tmp_path, monkeypatch, policy, decisions):
+    results, pods = stored(tmp_path, 0, policy, decisions=decisions)
     clusters = []
     build = queries.Simulation._build
     monkeypatch.setattr(queries.Simulation, "_build", lambda self, *args: (build(self, *args), clusters.append(self)))

@@ -115,7 +115,7 @@ class FailureHandler:
         if attempt.cycle.awaits_admission:
             state.cluster.require_conditions()
         needs_write = (
-            not state.cluster.has_conditions(queued.pod)
+            not state.cluster.stores_conditions
             or attempt.announced
             or state.messages.needs_write(queued, reason, message, nominated)
         )

@@ -49,10 +49,6 @@ class ClusterPort(Protocol):
     stores_conditions: bool = True
     """Whether :meth:`report_unschedulable` stores the message. If not, it is needed only to change a nomination."""
 
-    def has_conditions(self, pod: PodView) -> bool:
-        """Return whether the conditions of a pod can be read."""
-        return self.stores_conditions
-
     @property
     def shows_waiting(self) -> bool:
         """Whether anything reads that a pod waits, or for which node."""

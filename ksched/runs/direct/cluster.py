@@ -241,7 +241,7 @@ class _DirectClient(WorkloadClient):
         super().__init__(cluster.api.client("trace"), cluster.processes)
         self._store = store
         self._jobs = jobs
-        self._scheduler = cluster.scheduler
+        self._port = cluster._port
         self._followed = cluster.setup.followed_job
         self._budgets = Listers()
         for budget in budgets:
@@ -263,7 +263,7 @@ class _DirectClient(WorkloadClient):
 
     def submit(self, arrival: Arrival, then: Then) -> None:
         if arrival.workload == self._followed:
-            self._scheduler.cluster.stores_conditions = self._scheduler.state.messages.are_refreshed = True
+            self._port.has_followed_pods = True
             super().submit(_followed(arrival), then)
             return
         if self._is_covered(arrival):

@@ -37,6 +37,7 @@ class DirectPort(ApiServerPort):
         self.starts_at_binding = False
         """Whether one update both binds a pod and marks it as running. No plugin may run between the two."""
         self.may_lack_nodes = False
+        self.has_followed_pods = False
         self._store = store
         self._kernel = client.api.kernel
         self._clears_nomination = binding_clears_nomination
@@ -44,10 +45,7 @@ class DirectPort(ApiServerPort):
 
     @property
     def shows_waiting(self) -> bool:
-        return self.stores_conditions or bool(self._store.scalers)
-
-    def has_conditions(self, pod: PodView) -> bool:
-        return self.stores_conditions and pod.uid in self._store.in_api_server
+        return self.has_followed_pods or bool(self._store.scalers)
 
     def require_conditions(self) -> None:
         if self.may_lack_nodes:
