@@ -184,7 +184,7 @@ class ExperimentKeys(Options):
     risk_limits: dict[RiskName, NonNegativeFloat | None] | None = Field(
         None,
         description="risk metric -> its tolerance: how far a policy may exceed the baseline and still win, in the "
-        "metric's unit; null lifts one limit. by default and with `{}`, the [usual "
+        "metric's unit; null lifts one limit; by default and with `{}`, the [usual "
         "ones](../guides/usage.md#risk-has-a-limit)",
     )
     prices: Prices = Field(
