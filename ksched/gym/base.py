@@ -149,6 +149,8 @@ class PausedRun:
         self.mask: BoolArray | None = None
         self._kernel = simulation.cluster.kernel
         self._since, self._waited = self._kernel.now, 0
+        self._waiting = (0, self._since)
+        """How many pods have waited since when, apart from what ``_waited`` has."""
         self.decision: Decision | None = None
         self.job: str | None = None
         self.level: Level | None = None
@@ -161,18 +163,22 @@ class PausedRun:
         """Apply an action, valid or not, and run to the next decision. Return the time and wait that passed (ns)."""
         with ignoring_division_by_zero, self.simulation.unknown_names:
             self._act(action)
+        self._count_wait()
         now = self._kernel.now
         passed, self._since, self._waited = (now - self._since, self._waited), now, 0
         return passed
 
     def _next_event(self) -> bool:
-        """Process an event, and return whether the run goes on. The events that pause it take no time."""
-        waiting, before = self.waiting(), self._kernel.now
+        """Process an event, and return whether the run goes on."""
+        self._count_wait()
         if self.level is not None:
             self.level.before_event()
-        goes_on = self.simulation.step()
-        self._waited += waiting * (self._kernel.now - before)
-        return goes_on
+        return self.simulation.step()
+
+    def _count_wait(self) -> None:
+        pods, since = self._waiting
+        self._waited += pods * (self._kernel.now - since)
+        self._waiting = (self.waiting(), self._kernel.now)
 
     def _act(self, action: int) -> None:
         raise NotImplementedError
