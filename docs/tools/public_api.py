@@ -13,7 +13,8 @@ _PUBLIC_API = """\
 # Public API
 
 A program that follows the manual of the last release keeps working, unless users gain from a break. Then the old form
-gets an error, and the changelog has the upgrade step. This page lists what such a program may use.
+gets an error unless only a default has changed, and the changelog has the upgrade step.
+This page lists what such a program may use.
 The results, traces and recordings of every release [keep opening](../releases.md#compatibility).
 
 Everything else is internal, and may change or move without notice.
