@@ -218,9 +218,9 @@ def _script_json(value: Any) -> str:
 
 def _context(comparison: Comparison) -> list[tuple[str, str]]:
     results = comparison.results
-    few = len(comparison.workloads) < 4
+    titles = [comparison.answer.workloads[workload] for workload in comparison.workloads]
     return [
-        ("workloads", ", ".join(comparison.workloads[:3]) if few else str(len(comparison.workloads))),
+        ("workloads", "; ".join(titles) if len(titles) < 4 else str(len(titles))),
         (f"{comparison.replicate_name}s", str(max(1, len(comparison.seeds)))),
         ("runs", f"{len({run.run_id for run in results.finished})} of {results.planned}"),
     ]

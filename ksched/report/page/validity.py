@@ -259,6 +259,7 @@ def of_runs(comparison: Comparison, select: Selection = list) -> list[WarningRec
     """Collect the runs' own warnings, naming policies and workloads unless all are affected."""
     concerned: dict[WarningRecord, dict[tuple[str, str], None]] = {}
     examples: dict[object, str] = {}
+    stopped: set[tuple[str, str]] = set()
     imported = [record for _, record in import_records(comparison.results.plan)]
     cell_of = {frozenset(axes.items()): cell for cell, axes in comparison.cells.items()}
     namings = {frozenset(axes) for axes in comparison.cells.values()}  # a policy names only the axes that it uses
@@ -270,6 +271,10 @@ def of_runs(comparison: Comparison, select: Selection = list) -> list[WarningRec
                 continue
             if warning.kind == "shrunk-jobs" and comparison.question.metric == MEAN_JCT:  # it concerns only waits
                 continue
+            if warning.kind == "stopped-early":  # each replicate names other jobs, so one stands for all
+                if cell in stopped:
+                    continue
+                stopped.add(cell)
             text = warning.message
             # Each replay repeats a warning with its own counts.
             if run.replicate_label and not run.is_window_of_replay:

@@ -8,6 +8,7 @@ import pandas as pd
 import pyarrow.parquet as pq
 import pytest
 
+import ksched
 from ksched.report import compare, open_results
 from ksched.report.page.sections.fairness import owners_section
 
@@ -50,3 +51,13 @@ def test_the_queues_stand_in_a_table_with_their_waits_under_each_policy(with_que
 def test_without_owners_there_is_no_such_section(results):
     comparison = compare(open_results(results))
     assert owners_section(comparison, comparison.workloads[0]) is None
+
+
+@pytest.mark.slow
+def test_a_listed_user_is_not_said_to_wait_longest_of_all(tmp_path):
+    users = [*(f"u{number}" for number in range(10) for _ in range(2)), "last"]
+    jobs = pd.DataFrame({"user": users, "submit_s": range(21), "run_s": 100, "cpu_cores": 1})
+    nodes = pd.DataFrame({"name": ["a"], "cpu": 1, "mem_gb": 1})
+    ksched.evaluate({"fifo": "Fifo"}, jobs, nodes=nodes, output=tmp_path / "r", jobs=1, progress=False)
+    comparison = compare(open_results(tmp_path / "r"))
+    assert owners_section(comparison, comparison.workloads[0]).sentences[0].startswith("Among the largest users")

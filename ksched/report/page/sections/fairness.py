@@ -114,7 +114,9 @@ def _longest(comparison: Comparison, workload: str, by: str, names: list[str]) -
         return []
     if len({most for most, _ in longest.values()}) == 1:
         most = next(iter(longest.values()))[0]
-        return [f"Jobs of {most} wait longest: {listed([f'{wait} under {p}' for p, (_, wait) in longest.items()])}."]
+        opening = f"Among the largest {by}s, jobs" if OTHERS in names else "Jobs"
+        texts = [f"{wait} under {policy}" for policy, (_, wait) in longest.items()]
+        return [f"{opening} of {most} wait longest: {listed(texts)}."]
     texts = [f"{most} under {policy} ({wait})" for policy, (most, wait) in longest.items()]
     return [f"Longest mean wait among the largest {by}s: {listed(texts)}."]
 
