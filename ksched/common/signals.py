@@ -33,6 +33,11 @@ ENDLESS_US: Final = 2**61
 Floats = npt.NDArray[np.float64]
 
 
+def value_without_series(name: str) -> float:
+    """Return the value of a signal on a node for which it has no series."""
+    return 1.0 if name == SPEED else np.nan
+
+
 @dataclass(frozen=True, eq=False)
 class Series:
     """A step function. Each value holds from its time until the next one, and the last until ``end_us``.

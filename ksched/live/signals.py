@@ -16,7 +16,7 @@ import numpy as np
 
 from ksched.cluster.scheduler.signal_feed import SignalFeed
 from ksched.common.nouns import first_of
-from ksched.common.signals import CARBON, PRICE, Series, Signal
+from ksched.common.signals import CARBON, PRICE, SPEED, Series, Signal
 from ksched.errors import InputError, PluginError
 from ksched.live.diagnostics import describe
 from ksched.objects import Node, Pod
@@ -144,7 +144,10 @@ class SignalFiles:
         notes = [note.text for note in read.notes]
         signals = dict(read.signals)
         for name, signal in read.signals.items():
-            if missing := missing_series(name, signal, nodes):
+            if name == SPEED:
+                series = {key: one.preceded_by(1, 0) for key, one in signal.series.items()}
+                signals[name] = replace(signal, series=series)
+            elif missing := missing_series(name, signal, nodes):
                 notes.append(f"{missing}; they get {'the highest value' if name in _COSTS else 'NaN'}")
                 if name in _COSTS:
                     signals[name] = _completed(signal, nodes)

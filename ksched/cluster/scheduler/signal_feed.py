@@ -14,7 +14,7 @@ import numpy as np
 from ksched.cluster.priorities import DELIVERY
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.common import randomness
-from ksched.common.signals import BY_NODE, ENDLESS_US, SPEED, Series, Signal
+from ksched.common.signals import BY_NODE, ENDLESS_US, Series, Signal, value_without_series
 from ksched.errors import PluginError
 from ksched.framework.events import NODE_OTHER_UPDATE
 from ksched.objects import Node
@@ -99,7 +99,7 @@ class SignalFeed(Signals):
             end_us = min(end_us, now_us + round(seconds * _US_PER_S))
         changes = [series.times_us[_between(series, now_us, end_us)] for series in reading.series.values()]
         starts_us = np.unique(np.concatenate([[now_us], *changes]))
-        values = np.full((len(reading.series) + 1, len(starts_us)), _without_series(name))
+        values = np.full((len(reading.series) + 1, len(starts_us)), value_without_series(name))
         for number, (key, series) in enumerate(reading.series.items()):
             values[number] = self._expected(name, key, series, starts_us)
         return Forecast((np.append(starts_us, end_us) - self.offset_us) / _US_PER_S, values, reading.numbers[rows])
@@ -109,7 +109,7 @@ class SignalFeed(Signals):
             return super().on_node(name, node)
         signal = self._signals[name]
         series = signal.series.get(series_key(node, signal.column))
-        return (_without_series(name), None) if series is None else self._look_up(name, series)
+        return (value_without_series(name), None) if series is None else self._look_up(name, series)
 
     def report_at(self, change_ns: int) -> None:
         if self._timer is None or change_ns < self._timer.time:
@@ -149,7 +149,7 @@ class SignalFeed(Signals):
         used = {key: signal.series[key] for key in dict.fromkeys(keys) if key in signal.series}
         positions = {key: number for number, key in enumerate(used)}
         numbers = np.array([positions.get(key, len(used)) for key in keys], dtype=np.intp)
-        present = [*(self._follow(name, series) for series in used.values()), _without_series(name)]
+        present = [*(self._follow(name, series) for series in used.values()), value_without_series(name)]
         reading = _Reading(table.logs[NODE].position, used, numbers, readonly(np.array(present)[numbers]))
         self._readings[name, table] = reading
         return reading
@@ -190,10 +190,6 @@ class SignalFeed(Signals):
             if scheduler.jobs is not None and scheduler.jobs.planner.store.rows:
                 scheduler.jobs.planner.store.follow_speeds()
                 scheduler.jobs.trigger.replan()
-
-
-def _without_series(name: str) -> float:
-    return 1.0 if name == SPEED else np.nan
 
 
 def _between(series: Series, begin_us: int, end_us: int) -> slice:

@@ -14,7 +14,7 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.cluster.kubelet.execution.series import Stays
-from ksched.common.signals import Series, Signal
+from ksched.common.signals import Series, Signal, value_without_series
 from ksched.features.energy.placements import FOREVER_US, Placements
 from ksched.objects import Node
 from ksched.objects.own_cells import series_key
@@ -155,7 +155,7 @@ class _Batch:
             ends_us = [*node.since_us[1:], FOREVER_US]
             for version, begin_us, end_us in zip(node.versions, node.since_us, ends_us, strict=True):
                 end_us = next((time_us for time_us in node.deleted_us if begin_us <= time_us < end_us), end_us)
-                series = self._series(signal, version).cut(begin_us, max(end_us - 1, begin_us))
+                series = self._series(name, signal, version).cut(begin_us, max(end_us - 1, begin_us))
                 count = series.times_us.searchsorted(self.run.end_ns // 1000, "right")
                 count += _MAX_LATER_STEPS // len(self.run.nodes)
                 keys.append(_keys(number, [begin_us, *series.times_us[1:count]]))
@@ -163,8 +163,8 @@ class _Batch:
         return _Curves(_joined(keys), np.concatenate(values))
 
     @staticmethod
-    def _series(signal: Signal, node: Node) -> Series:
-        unknown = Series(np.zeros(1, np.int64), np.full(1, np.nan), FOREVER_US)
+    def _series(name: str, signal: Signal, node: Node) -> Series:
+        unknown = Series(np.zeros(1, np.int64), np.full(1, value_without_series(name)), FOREVER_US)
         return signal.series.get(series_key(node, signal.column), unknown)
 
     def tables(self) -> Iterator[tuple[NodeTable, IntArray, IntArray]]:

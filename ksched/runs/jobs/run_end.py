@@ -65,6 +65,8 @@ class RunEnd:
         self._last_node_change = last_node_change
         self._last_change = 0
         self._idle_checks = 0
+        self._awaited_plan: int | None = None
+        """The call of the job policies that stalled jobs wait for (ns)."""
         self._timer: Timer | None = None
         if horizon is not None:
             self._kernel.call_at(max(horizon, self._kernel.now), stop, priority=OBSERVE + 1)
@@ -90,6 +92,7 @@ class RunEnd:
         """Note that a pod has changed state."""
         if not self._expected:
             self._last_change = now = self._kernel.now
+            self._awaited_plan = None
             self._check_at(now if self._ledger.is_settled else now + SETTLE)
 
     def replica_ended(self) -> None:
@@ -170,6 +173,9 @@ class RunEnd:
         placed = [replica for replica in unfinished if replica.active is None or replica.active.node]
         if not all(map(self._is_stalled, placed)):
             yield now  # a controller backs off, or a pod is starting
+        if any(map(self._is_stalled, placed)):
+            yield self.observed_until  # after a fault, the job may restart on another node
+            yield self._next_plan()
         if placed and self._work is not None and self._work.reads_usage:
             yield now
         if any(attempt.pod.metadata.deletion_timestamp for attempt in ledger.attempts.values()):
@@ -178,6 +184,14 @@ class RunEnd:
         waiting = list({compile_spec(pods_of(replica.arrival.objects[0]).spec) for replica in unfinished})
         for feature in self._features:
             yield feature.busy_until(now, self._last_change, waiting + counted)
+
+    def _next_plan(self) -> int:
+        """Return when a job policy may move a stalled job. Rounds never end, so only one more is waited for."""
+        if self._awaited_plan is None:
+            scheduler = self._cluster.scheduler
+            levels = [one.jobs for one in (scheduler, *scheduler.peers) if one.jobs is not None]
+            self._awaited_plan = max((level.trigger.wake_time or 0 for level in levels), default=0)
+        return self._awaited_plan
 
     def _reason_to_give_up(self) -> str | None:
         restarts = self._ledger.futile_restarts.most_common(1)

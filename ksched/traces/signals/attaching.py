@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from ksched.common.signals import BY_NODE, SPEED, Signal, local_date, signals_of
+from ksched.common.signals import BY_NODE, SPEED, Series, Signal, local_date, signals_of
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.objects import Node
 from ksched.objects.own_cells import node_column_names, series_key
@@ -18,6 +18,7 @@ from ksched.traces.signals.coverage import (
     earliest_end,
     missing_series,
     require_series,
+    time_text,
     with_signal_table,
 )
 from ksched.traces.signals.places import NodeValues
@@ -100,9 +101,26 @@ def attach_signals(
     for name, signal in signals.items():
         series = {key: one.shifted(-zero_us - moved_us) for key, one in signal.series.items()}
         if name == SPEED:
+            if has_dates and is_dated:
+                notes += _missed_speeds(trace, series.values())
             series = {key: one.preceded_by(1, min(first_us, 0)) for key, one in series.items()}
         earlier[name] = Signal(signal.column, series)
     return Attached(earlier, tuple(notes), sources, moved_us)
+
+
+def _missed_speeds(trace: Trace, speeds: Collection[Series]) -> list[WarningRecord]:
+    """Warn if all changes of speed lie before or after the jobs. Speeds cover any time, so nothing refuses that."""
+    begin_us = first_submission(trace)
+    end_us = earliest_end(trace)
+    first_us = min(int(series.times_us[0]) for series in speeds)
+    last_us = max(int(series.times_us[-1]) for series in speeds)
+    if first_us > end_us:
+        text = f"the signal speed begins at {time_text(trace, first_us)}, after the jobs have ended unless they wait"
+    elif last_us < begin_us and any(len(series.values) > 1 for series in speeds):
+        text = f"the signal speed last changes at {time_text(trace, last_us)}, before the first job arrives"
+    else:
+        return []
+    return [WarningRecord("missed-speeds", text, SPEED, Rank.DECISIVE, hint="check its dates and --timezone")]
 
 
 def _overlap(signals: Mapping[str, Signal], begin_us: int, end_us: int) -> bool:

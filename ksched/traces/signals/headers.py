@@ -158,7 +158,12 @@ def names_zone(column: str) -> bool:
 
 def is_speed(header: str) -> bool:
     """Return whether a header names the speed of nodes, and not another one, such as that of the wind."""
-    return bool(re.fullmatch(r"(node |relative )?speeds?( factor)?", words_of(header)))
+    return bool(re.fullmatch(r"(node |relative )?speeds?( factor)?( ?%| percent| pct)?", words_of(header)))
+
+
+def is_percentage(header: str) -> bool:
+    """Return whether a header says that its values are percentages."""
+    return bool(re.search(r"%|\b(percent|pct)$", words_of(header)))
 
 
 def is_forecast(header: str) -> bool:

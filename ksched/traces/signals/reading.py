@@ -322,6 +322,9 @@ def _factors(table: Samples, quantities: Mapping[str, Quantity]) -> dict[str, fl
 def unit_factor(rows: Rows, header: str, quantity: Quantity, usual: float) -> float:
     """Return one column's factor, and report it. ``usual`` is the size of the values that have no unit."""
     if quantity.name == SPEED:
+        if headers.is_percentage(header):
+            rows.note(header, "read as a percentage of the speed of nodes, which is 100 until the first value")
+            return 0.01
         rows.note(header, "read as a factor on the speed of nodes, which is 1 until the first value")
     if quantity.name not in (CARBON, PRICE):
         return 1.0
@@ -406,6 +409,9 @@ def _for_all_nodes(name: str, parts: list[_Part], nodes: NodeValues) -> list[_Pa
     if len(keys) > 1:
         problem = f"{name} is given for {first_of(keys, _MAX_NAMED)}, but no column of the nodes has any of these"
         raise InputError(problem, where=rows.where, hint="add a column such as zone to the node table")
+    if keys and name == SPEED:  # its table lists only the exceptions, so one place does not stand for all
+        problem = f"{name} is given for {keys[0]}, but no column of the nodes has that value"
+        raise InputError(problem, where=rows.where, hint="correct the name, or remove its column to mean all nodes")
     if keys:
         rows.note(parts[0].header, f"the values for {keys[0]} apply to all nodes")
     if name in (CARBON, PRICE):

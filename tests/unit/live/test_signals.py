@@ -76,6 +76,15 @@ def test_a_broken_file_is_refused_at_the_start(path):
         SignalFiles([path], print)
 
 
+def test_a_speed_is_1_before_its_first_row_and_needs_no_row_for_each_node(path):
+    path.write_text("time,node,speed\n2030-01-01 00:00,a,0\n")
+    lines = []
+    files = SignalFiles([path], lines.append)
+    poll(files)
+    assert files.signals["speed"].series["a"].values.tolist() == [1, 0]
+    assert not any("NaN" in line for line in lines)
+
+
 def test_new_nodes_get_their_place_or_the_highest_value(path):
     path.write_text(GOOD + "2030-01-01 00:00,west,30\n")
     lines = []

@@ -208,3 +208,10 @@ def test_another_model_is_another_run(model, tmp_path):
 def test_a_faulty_model_is_named(model, watts, message):
     with pytest.raises(KschedError, match=f"Mine.watts .*{message}"):
         evaluate([job(0, 10)], [NODE, NODE | {"name": "b"}], model(watts))
+
+
+def test_a_model_reads_the_speed_1_on_a_node_without_rows(model):
+    speeds = pd.DataFrame({"node": "a", "time_s": [100, 200], "speed": [0, 0.5]})
+    energy = model('100 * nodes.signal("speed")')
+    result = evaluate([job(0, 150)], [NODE, NODE | {"name": "b"}], energy, ["FirstFit"], signals=speeds)
+    assert value(result, "energy") == pytest.approx((100 * 100 + 50 * 100 + 100 * 300) * WATT_SECOND)

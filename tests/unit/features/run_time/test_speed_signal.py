@@ -100,6 +100,43 @@ def test_a_run_ends_if_its_jobs_can_never_continue(cluster, policy):
     assert result.table("samples")["t_us"].max() < 1000 * 10**6
 
 
+class Rescues:
+    name = "Rescues"
+
+    def plan_jobs(self, plan, jobs, nodes):
+        plan.fill(plan.order)
+        is_working = nodes.signal("speed") > 0
+        if plan.new_round(1000) and not is_working[0]:
+            plan.move(jobs.on_node(0), among=is_working)
+
+
+def test_a_stalled_job_waits_for_the_round_that_moves_it(cluster):
+    keys = {"nodes": "ab", "policy": ["FirstFit", Rescues], "on_preemption": "resume"}
+    result = evaluate([job("j", 0, 150)], OUTAGE[:2], cluster, **keys)
+    assert ends(result) == {"j": pytest.approx(1050, abs=2)}
+
+
+def test_rounds_do_not_keep_a_stalled_run_open(cluster):
+    result = evaluate([job("j", 0, 150)], OUTAGE[:2], cluster, policy=Rescues)
+    assert "j can never continue" in repr(result)
+    assert result.table("samples")["t_us"].max() < 2000 * 10**6
+
+
+def test_a_stalled_job_waits_for_the_crash_that_restarts_it():
+    faults = {"schedule": [{"at": "1h", "for": "1h", "node_crash": {"node": "a"}}]}
+    result = evaluate([job("j", 0, 150)], OUTAGE[:2], nodes="ab", policy="FirstFit", faults=faults)
+    last = result.table("pods").iloc[-1]
+    assert (last["node"], last["t_end_us"] - last["t_running_us"]) == ("b", 150 * 10**6)
+
+
+def test_seeds_that_strand_different_jobs_share_one_warning():
+    jobs = [job(name, 0, 150, 8) for name in ("ant", "bee", "cat")]
+    result = evaluate(jobs, OUTAGE[:2], nodes="abc", axes={"seed": [*range(6)]})
+    pods = result.table("pods")
+    assert pods[pods["node"] == "a"]["workload"].nunique() > 1
+    assert repr(result).count("stopped early") == 1
+
+
 def test_a_long_stall_with_many_changes_is_waited_for(cluster):
     steps = [("a", 600 * step, 0) for step in range(700)] + [("a", 600 * 700, 1)]
     assert ends(evaluate([job("j", 0, 5)], steps, cluster)) == {"j": 600 * 700 + 5}
@@ -174,6 +211,8 @@ def test_job_policies_follow_the_present_speed(cluster):
         ("speed.csv", "time_s,a\n100,0\n200,0.5\n"),
         ("speed.csv", "time_s,value\n100,0\n200,0.5\n"),
         ("outage.csv", "time_s,Speed\n100,0\n200,0.5\n"),
+        ("outage.csv", "time_s,speed (%)\n100,0\n200,50\n"),
+        ("speed.csv", "time_s,percent\n100,0\n200,50\n"),
         ("outage.csv", "time_s,a speed\n100,0\n200,0.5\n"),
         ("outage.csv", "time,node,speed\n2026-01-01 00:00:00,a,1\n2026-01-01 00:01:40,a,0\n2026-01-01 00:03:20,a,.5\n"),
     ],
@@ -190,3 +229,15 @@ def test_another_speed_changes_nothing():
 def test_a_negative_speed_is_refused():
     with pytest.raises(KschedError, match="a speed is negative"):
         evaluate([job("j", 0, 150)], [("a", 0, 1), ("a", 10, -1)])
+
+
+def test_the_speed_of_an_unknown_node_does_not_apply_to_all():
+    with pytest.raises(KschedError, match="speed is given for aa, but no column of the nodes has that value"):
+        evaluate([job("j", 0, 150)], [("aa", 100, 0)])
+
+
+@pytest.mark.parametrize("year, warns", [(2025, True), (2026, False), (2027, True)])
+def test_speeds_whose_dates_miss_the_jobs_get_a_warning(year, warns):
+    jobs = [{"name": "j", "submit": "2026-06-01 06:00", "run_s": 150, "cpu_cores": 1}]
+    speeds = pd.DataFrame({"time": [f"{year}-06-01 06:01", f"{year}-06-01 06:02"], "speed": [0, 1]})
+    assert (f"at {year}-06-01 06:0" in repr(evaluate(jobs, speeds))) == warns
