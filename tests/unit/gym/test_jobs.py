@@ -277,3 +277,11 @@ def test_a_copy_continues_the_episode_by_itself(action, copied):
     env.step(0)
     expected = rest(copied(env))
     assert rest(env) == expected and len(expected[0]) == 4
+
+
+@pytest.mark.slow
+def test_each_step_is_charged_the_waits_of_its_own_time():
+    steps = []
+    episode(make(reward=lambda step: steps.append((step.job, step.elapsed_s, step.waited_s)) or 0))
+    # b and c wait until d has ended, and b until a has.
+    assert steps == [("a", 1, 0), ("e", 0, 0), ("d", 30, 60), ("c", 69, 69), ("b", 10, 0)]
