@@ -87,7 +87,24 @@ def test_a_plain_table_needs_neither_a_session_nor_the_full_model(tmp_path, monk
 def test_a_session_moves_to_the_full_model_when_a_plugin_needs_it(tmp_path):
     results, _ = stored(tmp_path, 1, ReadsConditions)
     session = ksched.open_run(results)
-    assert session.queued_pod.pod.to_dict()["metadata"]["name"] == session.step().pod.name
+    assert session.pod == session.step().pod.key
     session.run_to(decision=3)
     (folder,) = (results / "runs").iterdir()
     assert session.finish()["pods"]["node"].tolist() == pd.read_parquet(folder / "pods.parquet")["node"].tolist()
+
+
+def test_a_session_shows_the_whole_queued_pod(tmp_path):
+    results, _ = stored(tmp_path, 1, "default")
+    session = ksched.open_run(results)
+    while session.attempt == 1:
+        session.step()
+    key = session.pod
+    (condition,) = session.queued_pod.pod.status.conditions
+    assert (condition.reason, session.pod, session.step().pod.key) == ("Unschedulable", key, key)
+
+
+def test_the_last_decision_of_a_session_can_be_read_after_its_end(tmp_path):
+    results, _ = stored(tmp_path, 1, "default")
+    session = ksched.open_run(results).run_to(decision=3)
+    session.close()
+    assert session.decision.pod.pod.to_dict()["metadata"]["name"].startswith("j")

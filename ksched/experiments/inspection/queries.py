@@ -30,6 +30,11 @@ if TYPE_CHECKING:
     import pandas as pd
 
 
+def detached(pod: PodView) -> PodView:
+    """Return a view that can be read outside its run. A row of the direct path needs its cluster, and changes."""
+    return PodView(unguarded_pod(pod.pod))
+
+
 def explain_next(
     simulation: Simulation, pod: PodView, attempt: int, fit_on: Iterable[str], profile: Profile | None = None
 ) -> Explanation:
@@ -48,7 +53,7 @@ def explain_next(
     with modules, kept_generators(), framework.objects.plugin_values.paused():
         decider, _, cycle = new_query()
         explanation = explain(*new_query(), fit_on=fit_on, decision=decider.schedule(pod, cycle, top=5))
-    explanation.decision.pod = PodView(unguarded_pod(pod.pod))  # a row needs its cluster
+    explanation.decision.pod = detached(pod)
     return replace(explanation, pod=explanation.decision.pod)
 
 

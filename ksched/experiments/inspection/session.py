@@ -23,7 +23,7 @@ from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.experiments.inline import Inputs
 from ksched.experiments.inspection.chosen_policy import choose_policy
-from ksched.experiments.inspection.queries import explain_next
+from ksched.experiments.inspection.queries import detached, explain_next
 from ksched.experiments.inspection.recorded_choices import RecordedChoices, ScheduleCheck, with_decisions
 from ksched.experiments.inspection.reopen import RecordedRun, find_run
 from ksched.experiments.inspection.specs import change_notes, spec_of, spec_of_fragments
@@ -31,7 +31,8 @@ from ksched.framework import Decision, QueuedPod, SchedulerConfiguration, load_c
 from ksched.framework.configure.profile import Profile
 from ksched.framework.explain.explanation import Explanation
 from ksched.framework.explain.twin import with_args, with_plugin, with_weights
-from ksched.runs.direct.omitted import unguarded_pod
+from ksched.runs.direct.cluster import DirectCluster
+from ksched.runs.direct.omitted import NeedsFullModel
 from ksched.runs.policies import ClusterTraits, complete
 from ksched.runs.route import Route
 from ksched.runs.run_spec import RunOutput, RunSpec
@@ -75,7 +76,11 @@ class RunSession:
 
     def _on_route(self, action: Callable[[], T]) -> T:
         """Do something from the present position, in the full model if the direct path does not cover it."""
-        return self._route.follow(action, partial(self._begin_at, self.position))
+        try:
+            return self._route.follow(action, partial(self._begin_at, self.position))
+        finally:
+            if self.decision is not None:
+                self.decision.pod = detached(self.decision.pod)
 
     def _begin_at(self, position: int) -> None:
         self._begin()
@@ -159,7 +164,7 @@ class RunSession:
         Raises:
             InputError: The run is over, or the decision differs from the recorded one.
         """
-        pod = self.queued_pod
+        pod = detached(self._held().pod)
         decision = self._on_route(self._step)
         if decision.pod.uid == pod.uid:
             decision.pod = pod
@@ -387,7 +392,14 @@ class RunSession:
     @property
     def queued_pod(self) -> PodView:
         """The pod about to be decided, as plugins see it."""
-        return PodView(unguarded_pod(self._held().pod.pod))
+
+        def whole_pod() -> PodView:
+            pod = self._held().pod
+            if isinstance(self._simulation.cluster, DirectCluster):
+                raise NeedsFullModel("the direct path omits fields of a pod")
+            return pod
+
+        return self._on_route(whole_pod)
 
 
 def open_run(
