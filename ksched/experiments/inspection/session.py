@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterable, Mapping
+from copy import copy
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -80,6 +81,7 @@ class RunSession:
             return self._route.follow(action, partial(self._begin_at, self.position))
         finally:
             if self.decision is not None:
+                self.decision = copy(self.decision)  # the scheduler may still need its own
                 self.decision.pod = detached(self.decision.pod)
 
     def _begin_at(self, position: int) -> None:
@@ -165,9 +167,8 @@ class RunSession:
             InputError: The run is over, or the decision differs from the recorded one.
         """
         pod = detached(self._held().pod)
-        decision = self._on_route(self._step)
-        if decision.pod.uid == pod.uid:
-            decision.pod = pod
+        decision = copy(self._on_route(self._step))
+        decision.pod = pod if decision.pod.uid == pod.uid else detached(decision.pod)
         return decision
 
     def _step(self) -> Decision:
