@@ -75,15 +75,6 @@ class RunSession:
         self._route = Route()
         self._route.follow(self._begin)
 
-    def _on_route(self, action: Callable[[], T]) -> T:
-        """Do something from the present position, in the full model if the direct path does not cover it."""
-        try:
-            return self._route.follow(action, partial(self._begin_at, self.position))
-        finally:
-            if self.decision is not None:
-                self.decision = copy(self.decision)  # the scheduler may still need its own
-                self.decision.pod = detached(self.decision.pod)
-
     def _begin_at(self, position: int) -> None:
         self._begin()
         self._skip_failures_before(position)
@@ -114,6 +105,15 @@ class RunSession:
         self._scheduler.on_decision.append(self._decided)
         with self._simulation.resumed(), self._simulation.unknown_names:
             self._to_next_decision()
+
+    def _on_route(self, action: Callable[[], T]) -> T:
+        """Do something from the present position, in the full model if the direct path does not cover it."""
+        try:
+            return self._route.follow(action, partial(self._begin_at, self.position))
+        finally:
+            if self.decision is not None:
+                self.decision = copy(self.decision)  # the scheduler may still need its own
+                self.decision.pod = detached(self.decision.pod)
 
     def __repr__(self) -> str:
         axes = " ".join(f"{axis}={value}" for axis, value in self.spec.axes.items())
