@@ -32,6 +32,7 @@ from ksched.objects import KubeObject, Pod
 from ksched.runs.route import Route
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import Simulation, setup_of
+from ksched.tables import PodView
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -189,6 +190,7 @@ class _Observer:
         self._uid = ""
         self._place: Place | None = None
         self._last: dict[str, str] = {}
+        self._is_stalled = False
         self._cluster = simulation.cluster
         self._schedulers = simulation.cluster.schedulers
         self._events = {
@@ -207,6 +209,8 @@ class _Observer:
         self._cluster.api.observe(Pod, self._written, selection)
         self._cluster.kubelets.on_event.append(self._kubelet_event)
         self._cluster.kubelets.on_start_up.append(self._started_up)
+        if self._cluster.processes.work is not None:
+            self._cluster.processes.work.on_speed.append(self._speed_set)
 
     def _note(self, component: str, event: str) -> None:
         self.rows.append((self._cluster.kernel.now // 1000, component, event))
@@ -304,6 +308,11 @@ class _Observer:
     def _kubelet_event(self, pod: Pod, kind: str, reason: str, message: str) -> None:
         if pod.key == self._key:
             self._note("kubelet", f"{reason}: {message}")
+
+    def _speed_set(self, pod: PodView, node: str, speed: float) -> None:
+        if pod.key == self._key and self._is_stalled != (speed == 0):
+            self._is_stalled = speed == 0
+            self._note("kubelet", "stalled: its speed is 0" if self._is_stalled else f"continues at speed {speed:g}")
 
     def _started_up(self, pod: Pod, times: StartUp) -> None:
         """Record the steps of the pod's start that took time."""

@@ -88,7 +88,6 @@ class Easy:
     def backfill(self, plan: JobPlan) -> None:
         """Start the waiting jobs that delay no reservation, in a plan without changes."""
         store = plan.planner.store
-        store.read_estimates()
         now_us = -(-plan.now_ns // 1000)
         passed: set[Row] = set()
         reservation = self._reserve_first(plan, now_us, passed) if self._reserves else None
@@ -101,6 +100,8 @@ class Easy:
         for job in fitting_jobs(plan, most_work_s):
             if job in passed:
                 continue
+            if passed:
+                store.read_estimates()
             row = bisect_left(store.columns.ids, job.id)
             lengths = self._lengths_of(plan, row, job) if has_speeds else None
             length_us = micros(job.work_s) if lengths is None else lengths.longest

@@ -63,6 +63,11 @@ def test_a_job_stalls_until_the_speed_rises(cluster):
     assert result.table("run_times")[["run_s", "alone_s", "work_s"]].to_numpy().tolist() == [[300, 300, 150]]
 
 
+def test_life_shows_a_stall():
+    lines = evaluate([job("j", 0, 150)], OUTAGE).life("j").text()
+    assert "100 s  kubelet     stalled: its speed is 0\n200 s  kubelet     continues at speed 0.5\n" in lines
+
+
 def test_a_job_that_is_done_when_its_node_stalls_ends(cluster):
     assert ends(evaluate([job("j", 0, 100)], OUTAGE, cluster)) == {"j": 100}
 

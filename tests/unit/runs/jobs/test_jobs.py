@@ -226,4 +226,4 @@ def test_the_audit_finds_a_corrupted_table(two_in_turn, table, column, values, f
 def test_a_warning_of_missing_estimates_names_the_job_policy(tmp_path):
     make_trace(tmp_path, [{}])
     (warning,) = run_one(tmp_path, {}, policy={"plugins": ["ShortestJobFirst"]}).warnings
-    assert "no estimated run time" in warning and "(ShortestJobFirst." in warning
+    assert warning.startswith("plugin ShortestJobFirst: pods have no estimated run time")
