@@ -111,7 +111,7 @@ def with_pod_groups(replay: Replay, *, standalone: bool) -> Replay:
             created.add(name)
             least = int(pod_annotations[GANG_MIN])
             group = gang_of(name, least) if standalone else workload_of(name, _GROUP, least)
-            if isinstance(objects[0], KubeObject):  # the pods of a cluster's history keep their namespace
+            if objects[0].namespace is not None:  # the pods of a cluster's history keep their namespace
                 group = group.replaced(metadata=group.metadata.replaced(namespace=objects[0].namespace))
             groups = (group,)
         return replace(arrival, objects=tuple(objects), groups=groups)
