@@ -136,7 +136,7 @@ BUGS = {
         "rules", "gangs apiserver_latency", "ksched.report.analysis.rules._binding_lag_us", lambda original, run: 0
     ),
     "less work may win": Bug(
-        "verdicts", "rival_refusing_work", "ksched.report.analysis.eligibility.less_work", do_nothing
+        "verdicts", "rival_refusing_work", "ksched.report.analysis.work.WorkSummary.less_work", do_nothing
     ),
 }
 

@@ -16,7 +16,6 @@ from ksched.cluster.kubelet.execution.usage import Replica, Usage
 from ksched.cluster.kubelet.node.pressure import usable_memory
 from ksched.common.warning_record import WarningRecord
 from ksched.features.usage.accounts import Accounts, Wanted
-from ksched.features.usage.declared_loads import DeclaredLoads
 from ksched.features.usage.demand import Demands, is_service
 from ksched.features.usage.history import UsageHistory
 from ksched.features.usage.options import UsageOptions
@@ -49,6 +48,8 @@ class UsageFeature(Feature[UsageOptions]):
         self._usage = cluster.processes.usage = Usage(cluster.kernel, self._demands)
         shown = self._usage
         if self.setup.replay is None:  # only manifests have workloads that declare a load
+            from ksched.features.usage.declared_loads import DeclaredLoads  # which loads their controllers
+
             shown = DeclaredLoads(cluster, self._usage).shown
         self._metrics = MetricsServer(shown, options.scrape, options.window, is_warm=options.warm_start)
         self._history = self._usage.history = UsageHistory(shown, self._demands)

@@ -13,6 +13,7 @@ pytestmark = pytest.mark.slow
 
 SEEDS = [*range(9), 13, 106, 362, 10748, 20962]
 PLAN = "ksched.framework.JobPlan"
+EASY = "ksched_plugins.backfilling.easy"
 BOOKINGS = "ksched_plugins.backfilling.bookings.Bookings"
 
 
@@ -33,16 +34,16 @@ def test_many_seeds(seed):
     assert check(draw_scenario(seed)) == {}
 
 
-def block_the_queue(original, plan, order, **keys):
-    return original(plan, order, head_of_line=True)
+def block_the_queue(original, plan, *args, **keys):
+    return original(plan, head_of_line=True)
 
 
 def ignore_the_reservation(original, bookings, row):
-    return bookings._start(row)
+    return bookings._places.start(row)
 
 
-def only_short_jobs(original, bookings, rows):
-    return np.array([not bookings.overlaps(row) for row in rows], dtype=bool)
+def start_anywhere(original, plan, row, *reservation):
+    return plan.start(row)
 
 
 def suspend_each_once(original, plan, order, **keys):
@@ -60,10 +61,10 @@ def start_before_ranking(original, plan, order, **keys):
 
 BUGS = [
     Bug("feasible", "fifo gangs", "ksched.runs.direct.rows.Rows.start", exit_early),
-    Bug("not_idle", "sjf", f"{PLAN}.fill", block_the_queue),
+    Bug("not_idle", "sjf", f"{PLAN}.fill_in_order", block_the_queue),
     Bug("not_overtaken", "own gangs", "ksched.framework.jobs.guesses.Guesses.rely", do_nothing),
-    Bug("head_not_delayed", "easy shared_gpus", f"{BOOKINGS}.start_instead", ignore_the_reservation),
-    Bug("backfilled", "easy", f"{BOOKINGS}.leave_enough", only_short_jobs),
+    Bug("head_not_delayed", "easy shared_gpus", f"{EASY}._start_beside", start_anywhere),
+    Bug("backfilled", "easy", f"{EASY}._start_beside", do_nothing),
     Bug("reservations_kept", "conservative", f"{BOOKINGS}.start_as_promised", ignore_the_reservation),
     Bug("not_preempted_in_vain", "srt", f"{PLAN}.fill", suspend_each_once),
     Bug("not_preempted_at_start", "srt", f"{PLAN}.fill", start_before_ranking),
@@ -74,6 +75,8 @@ BUGS = [
 @pytest.mark.sample(4)
 def test_a_planted_bug_is_caught(monkeypatch, bug):
     plant(monkeypatch, bug)
+    if ".direct.rows." in bug.target:
+        monkeypatch.setenv("KSCHED_PLAIN", "table-loop")
     scenarios = (draw_scenario(seed, tuple(bug.features.split())) for seed in range(20))
     assert any(bug.invariant in check(scenario, both_paths=False) for scenario in scenarios)
 

@@ -186,7 +186,7 @@ def test_a_run_warns_where_a_policy_wants_estimates_and_the_replay_gives_none(tm
     make_trace(tmp_path, [{}, {"t_submit": 1 * S}])
     policy = {"filter": ["ShortestJobFirst"]}
     (warning,) = run_one(tmp_path, {"mode": "timestamp"}, policy=policy).warnings
-    assert warning == Mentions("run time", "replay", "estimates", "ShortestJobFirst")
+    assert warning == Mentions("ShortestJobFirst", "run time", "replay", "estimates")
     assert run_one(tmp_path, {"mode": "timestamp", "estimates": "run-time"}, policy=policy).warnings == ()
 
 
