@@ -17,7 +17,16 @@ from .features import FEATURES, draw_features, draw_scenario, refused_pair
 from .runner import check
 
 WANTED = {"crowd": 0.7, "gangs": 0.5, "on_preemption": 0.7, "job_overheads": 0.5, "bare_pods": 0.4, "no_decisions": 0.5}
-NEEDS_OBJECTS = {"run_time_model", "witness", "reader", "untimed", "gang_scheduling", "queue_order", "job_policy"}
+NEEDS_OBJECTS = {
+    "run_time_model",
+    "speed_signal",
+    "witness",
+    "reader",
+    "untimed",
+    "gang_scheduling",
+    "queue_order",
+    "job_policy",
+}
 """Features and groups under which pods are seldom rows, or that replace the preemptive policy."""
 SUSPENDS_TWICE = 36
 """One of the few seeds in which a job is suspended again after it has resumed."""

@@ -36,7 +36,7 @@ def test_a_function_to_read_is_where_the_page_says(name: str, path: str) -> None
 
 @pytest.mark.slow
 def test_the_pods_of_the_quickstart_take_the_route_that_the_page_describes() -> None:
-    route = [name for name, _ in FUNCTIONS[5:13]]
+    route = [name for name, _ in FUNCTIONS[11:19]]
     spec = make_plan(load_experiment(ROOT / "experiments" / "quickstart" / "experiment.yaml")).selected[0]
     calls: Counter[str] = Counter()
     ahead = list(route)
@@ -60,14 +60,15 @@ def test_the_pods_of_the_quickstart_take_the_route_that_the_page_describes() -> 
     assert min(counts) > 0.6 * len(output.tables["pods"]), (pods, calls)
 
 
-def test_the_jobs_of_a_plain_table_take_the_route_that_the_page_describes() -> None:
-    route = {name for name, _ in FUNCTIONS[:5]}
+@pytest.mark.parametrize(("policy", "steps"), [("default", slice(5)), ("Fifo", slice(5, 11))])
+def test_the_jobs_of_a_plain_table_take_the_route_that_the_page_describes(policy, steps) -> None:
+    route = {name for name, _ in FUNCTIONS[steps]}
     jobs = pd.DataFrame({"job": range(4), "submit": range(4), "run": 100, "cpu": 2})
     nodes = pd.DataFrame({"name": ["a"], "cpu": 4})
     called = set()
     sys.setprofile(lambda frame, event, argument: called.add(frame.f_code.co_qualname))
     try:
-        ksched.evaluate({"default": {}}, jobs, nodes=nodes, jobs=1, progress=False)
+        ksched.evaluate(policy, jobs, nodes=nodes, jobs=1, progress=False)
     finally:
         sys.setprofile(None)
     assert route <= called
