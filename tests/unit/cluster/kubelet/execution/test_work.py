@@ -141,7 +141,7 @@ def test_a_container_that_is_stopped_no_longer_slows_others_down():
     ("args", "message"),
     [
         ({}, "Broken.speed raised ZeroDivisionError"),
-        ({"gives": 0}, "Broken.speed gave 0 for pod default/a on n0"),
+        ({"gives": -1}, "Broken.speed gave -1 for pod default/a on n0"),
         ({"gives": float("nan")}, "Broken.speed gave nan"),
         ({"gives": "fast"}, "Broken.speed raised TypeError"),
     ],
