@@ -246,3 +246,20 @@ def test_speeds_whose_dates_miss_the_jobs_get_a_warning(year, warns):
     jobs = [{"name": "j", "submit": "2026-06-01 06:00", "run_s": 150, "cpu_cores": 1}]
     speeds = pd.DataFrame({"time": [f"{year}-06-01 06:01", f"{year}-06-01 06:02"], "speed": [0, 1]})
     assert (f"at {year}-06-01 06:0" in repr(evaluate(jobs, speeds))) == warns
+
+
+class ReadsTimesLeft:
+    name = "ReadsTimesLeft"
+
+    def score(self, cycle, pod, nodes):
+        if pod.job == "late":
+            cycle.record(left=str(sorted(cycle.running.estimated_left_s.tolist())))
+        return np.zeros(len(nodes))
+
+
+@pytest.mark.parametrize(("gangs", "left"), [("each", "[50.0, 150.0]"), ("lockstep", "[150.0, 150.0]")])
+def test_the_time_left_of_a_gang_is_its_slowest_pods_only_in_lockstep(gangs, left):
+    jobs = [job("g", 0, 100, 6, pods=2, gang_min=2), job("late", 50, 1, pods=1, gang_min=1)]
+    cluster = {"run_time": {"gangs": gangs}} if gangs == "lockstep" else {}
+    result = evaluate(jobs, [("a", 0, 0.5)], cluster, nodes="ab", policy=ReadsTimesLeft)
+    assert set(result.table("plugin_values")["left"]) == {left}

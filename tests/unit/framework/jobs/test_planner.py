@@ -6,6 +6,7 @@ from textwrap import dedent
 import numpy as np
 import pytest
 
+import ksched
 from ksched.errors import PluginError
 from ksched.framework import Status
 from ksched.framework.events import NODE, POD, Action, ClusterEvent
@@ -488,3 +489,19 @@ def test_planned_nodes_receive_their_number_of_pods_and_need_the_labels():
         ClusterEvent(NODE, Action.ADD | Action.UPDATE_NODE_LABEL),
         ClusterEvent(POD, Action.DELETE),
     ]
+
+
+class AvoidsTheFirstNode:
+    name = "AvoidsTheFirstNode"
+
+    def filter(self, cycle, pod, nodes):
+        return nodes.names != "a"
+
+
+@pytest.mark.slow
+def test_first_fit_does_not_pass_over_a_filter_that_plans_do_not_know():
+    jobs = [{"submit": 10 * number, "run": 5, "cpu": 1} for number in range(80)]
+    nodes = [{"name": name, "cpu": 4} for name in "ab"]
+    policy = {"p": {"plugins": ["Fifo", AvoidsTheFirstNode], "score": {"FirstFit": 1}}}
+    result = ksched.evaluate(policy, jobs, nodes=nodes, replay={"decisions": "none"}, jobs=1, progress=False)
+    assert result.table("pods")["node"].tolist() == ["b"] * 80
