@@ -505,3 +505,11 @@ def test_first_fit_does_not_pass_over_a_filter_that_plans_do_not_know():
     policy = {"p": {"plugins": ["Fifo", AvoidsTheFirstNode], "score": {"FirstFit": 1}}}
     result = ksched.evaluate(policy, jobs, nodes=nodes, replay={"decisions": "none"}, jobs=1, progress=False)
     assert result.table("pods")["node"].tolist() == ["b"] * 80
+
+
+@pytest.mark.slow
+def test_only_a_job_that_waits_is_reported_as_waiting():
+    jobs = [{"name": name, "submit": 0, "run": 5, "cpu": 4} for name in ("first", "second", "third")]
+    nodes = [{"name": name, "cpu": 4} for name in "ab"]
+    events = ksched.evaluate("Fifo", jobs, nodes=nodes, jobs=1, progress=False).table("job_events")
+    assert events.loc[events["action"] == "wait", "job"].tolist() == ["third"]
