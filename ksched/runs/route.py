@@ -42,7 +42,8 @@ class Route:
                 if not self.may_be_direct:
                     raise
                 self.may_be_direct = self._may_loop and isinstance(reason, LeavesTableLoop)
-                self._may_loop = is_first = False
+                self._may_loop = False
+                is_first = False
 
 
 def _ignore(done: int, total: int) -> None:

@@ -44,16 +44,12 @@ class TraceSpeeds:
         self._matrix_rows = column(trace.pods, "speed_row", -1)
         self._nodes: _NodeColumns | None = None
 
-    def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
-        return self.present_speed(pod, node)
-
-    def present_speed(self, pod: PodView, node: Machine) -> float:
-        """Return :meth:`speed` for a pod that need not be running."""
+    def speed(self, pod: PodView, node: Machine, neighbours: Sequence[RunningPod] = ()) -> float:
         speed = self.speed_on(pod, node.node)
         return speed * node.signal(SPEED) if self.has_signal else speed
 
     def speed_on(self, pod: PodView, node: Node) -> float:
-        """Return it without the signal."""
+        """Return :meth:`speed` without the signal."""
         factor = annotated_speed(node)
         row = self._row_of(pod)
         return factor if row is None else factor * float(row[_matrix_column(node)])
@@ -129,7 +125,7 @@ class ExpectedRunTimes:
     def pace(self, pod: PodView, node: Node) -> Pace:
         speed = 1.0
         if self._of_trace is not None:
-            speed = self._of_trace.present_speed(pod, Machine(node, (), self._expire_at))
+            speed = self._of_trace.speed(pod, Machine(node, (), self._expire_at))
         if not self._models:
             return Pace(speed)
         with kept_generators():

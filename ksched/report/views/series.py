@@ -224,8 +224,10 @@ def binned(
     key = ("curves", table, *panels, edges)
     rows = []
     for policy, group in runs.items():
+        if not group:
+            continue
         found = [kept(run, key, partial(curves, comparison.tables(run), edges)) for run in group]
-        for number, (quantity, unit) in enumerate(panels.items() if found else ()):
+        for number, (quantity, unit) in enumerate(panels.items()):
             seeds = pd.DataFrame(np.stack([values[number] for values in found]))
             summary = {"value": seeds.mean(), "lo": seeds.min(), "hi": seeds.max()}
             names = {"policy": policy, "panel": with_unit(quantity, unit), "quantity": quantity, "unit": unit}
