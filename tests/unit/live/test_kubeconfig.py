@@ -8,6 +8,7 @@ from ksched.errors import InputError
 from ksched.live.kubeconfig import load_kubeconfig
 
 SERVER = "https://api.cluster.test:6443"
+EXEC_V1 = "client.authentication.k8s.io/v1"
 
 
 def write(folder, cluster=None, user=None, **top):
@@ -45,12 +46,66 @@ def _no_proxies(monkeypatch):
         ({"user": {"token": ["s3cret"]}}, r"kubeconfig:\d+: users\[0\].user.token"),
         ({"user": "s3cret"}, "expected a mapping"),
         ({"user": {"as": "viewer\n"}}, "control character"),
+        ({"user": {"as": "viewer", "as-groups": ["a\n"]}}, "control character"),
+        ({"cluster": {"server": "https://s3cret@api.cluster.test"}}, "server contains credentials"),
+        ({"cluster": {"certificate-authority": "a", "certificate-authority-data": "b"}}, "cannot be combined"),
+        ({"cluster": {"certificate-authority": "a", "insecure-skip-tls-verify": True}}, "cannot be combined"),
+        ({"cluster": {"certificate-authority-data": "b", "insecure-skip-tls-verify": True}}, "cannot be combined"),
+        ({"user": {"username": "me", "token": "s3cret"}}, "cannot be combined"),
+        ({"user": {"password": "s3cret", "tokenFile": "a"}}, "cannot be combined"),
+        ({"user": {"client-certificate": "a", "client-certificate-data": "b"}}, "cannot be combined"),
+        ({"user": {"client-certificate": "a"}}, "needs either client-key"),
+        ({"user": {"client-certificate-data": "a", "client-key": "b", "client-key-data": "c"}}, "needs either"),
+        *(
+            ({"user": {key: "s3cret"}}, "needs its certificate")
+            for key in ("client-key", "client-key-data", "password")
+        ),
+        ({"user": {"as-uid": "7"}}, "need `as`"),
+        ({"user": {"as-groups": ["a"]}}, "need `as`"),
+        ({"user": {"as-user-extra": {"a": ["b"]}}}, "need `as`"),
+        ({"user": {"exec": {"command": "login", "apiVersion": EXEC_V1}}}, "interactiveMode is missing"),
     ],
 )
 def test_what_cannot_be_honoured_is_refused_without_quoting_secrets(tmp_path, changes, message):
     with pytest.raises(InputError, match=message) as caught:
         load_kubeconfig(write(tmp_path, **changes))
     assert "s3cret" not in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"cluster": {"certificate-authority": "a"}},
+        {"cluster": {"certificate-authority-data": "a"}},
+        {"cluster": {"insecure-skip-tls-verify": True}},
+        {
+            "cluster": {
+                "server": "http://api.cluster.test",
+                "certificate-authority": "a",
+                "insecure-skip-tls-verify": True,
+            }
+        },
+        {"user": {"client-certificate": "a", "client-key-data": "b"}},
+        {"user": {"client-certificate-data": "a", "client-key": "b"}},
+        {"user": {"username": "me", "password": "p"}},
+        {"user": {"client-key": "a", "token": "t"}},
+        {"user": {"client-key": "a", "tokenFile": "t"}},
+        {"user": {"exec": {"command": "login", "apiVersion": EXEC_V1, "interactiveMode": "Never"}}},
+        {"user": {"exec": {"command": "login", "apiVersion": f"{EXEC_V1}beta1"}}},
+    ],
+    ids=str,
+)
+def test_keys_that_do_not_contradict_each_other_are_accepted(tmp_path, changes):
+    assert load_kubeconfig(write(tmp_path, **changes)).server.host == "api.cluster.test"
+
+
+@pytest.mark.parametrize("missing", ["KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"])
+def test_a_pod_needs_both_the_host_and_the_port(monkeypatch, missing):
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "api.cluster.test")
+    monkeypatch.setenv("KUBERNETES_SERVICE_PORT", "6443")
+    monkeypatch.delenv(missing)
+    with pytest.raises(InputError, match="not running inside a cluster"):
+        load_kubeconfig(None)
 
 
 def test_a_syntax_error_does_not_show_its_line(tmp_path):

@@ -46,7 +46,12 @@ def test_it_blocks_nobody_and_all_routes_give_the_same_tables(tmp_path, monkeypa
         (gang(3, 2.5), None, GANG),  # each part fits, but only on the same node
         (gang(1.5, 1.75, 1.75, 1.25), None, GANG),  # more cores than there are
         (gang(1, 5), None, "Rejected: Insufficient cpu"),
+        (gang(1.5, 1.5, 2, 2), None, GANG),
+        (gang(1, 3, 3), None, GANG),  # the small pod does not make up for the large one that has no place
+        (gang(1, 1, 1, memory_b=5 * GIB), None, GANG),
         (gang(4, 2), None, None),
+        (gang(2, 3, 1), None, None),
+        (gang(1, 3, 3), 2, None),
         (gang(2, 2, 2), None, None),
         (gang(2, 2, 2, 2), 3, None),
     ],
@@ -59,6 +64,12 @@ def test_a_gang_needs_room_for_its_quorum(tmp_path, pods, quorum, reason):
         ("w0", state, reason),
         ("w1", "completed", None),
     ]
+
+
+def test_the_reason_is_what_most_nodes_lack_and_an_exact_fit_is_no_lack(tmp_path):
+    little_memory = {"cpu_milli": 2000.0, "memory_b": GIB // 2}
+    make_trace(tmp_path, [TOO_LARGE, {}], [{}, little_memory, little_memory])
+    assert dict(columns(run_one(tmp_path, TIMED), "jobs", "job", "reason"))["w0"] == "Rejected: Insufficient memory"
 
 
 def test_a_selector_that_matches_no_node_is_the_reason(tmp_path):

@@ -1,0 +1,101 @@
+"""A plan trusts its own counts only if each condition for that holds."""
+
+import pytest
+
+from ksched.framework.jobs.basis import PATIENCE
+from ksched.framework.jobs.capacity import needs_other_filters
+from ksched.sim import SECOND
+from ksched.tables import PodView
+from ksched_plugins.kubernetes.node_resources_fit import NodeResourcesFit
+from tests.unit.framework.build import filtering
+from tests.unit.framework.jobs.bench import Bench, Preemption
+from tests.unit.framework.jobs.scripted import nodes, pod
+
+APART = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "a"}}}
+AVOIDS = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [APART]}}
+SPREADS = [APART | {"maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}]
+
+
+@pytest.mark.parametrize(
+    "fields", [{}, {"affinity": AVOIDS}, {"topologySpreadConstraints": SPREADS}, {"host_ports": [80]}]
+)
+def test_any_rule_about_other_pods_needs_the_filters(fields):
+    assert needs_other_filters(PodView(pod("p", **fields))) == bool(fields)
+
+
+@pytest.mark.parametrize(
+    ("cpus", "running", "plugins", "knows_nodes"),
+    [
+        ((4,), {}, [], True),
+        ((4, 4), {}, [], False),
+        ((4,), {"gpu_milli": 500}, [], False),
+        ((4,), {"affinity": AVOIDS}, [], False),
+        ((4,), {}, [filtering(lambda pod, nodes: nodes.names != "")], False),
+    ],
+)
+def test_nodes_are_known_only_without_a_choice_and_without_other_rules(cpus, running, plugins, knows_nodes):
+    bench = Bench(nodes(*cpus, gpus=1), NodeResourcesFit, *plugins)
+    bench.submit(pod("running", on="n0", **running), pod("p"))
+    assert bench.plan().knows_nodes == knows_nodes
+
+
+def test_a_stopped_pod_counts_as_gone_for_a_limited_time():
+    bench = Bench(nodes(4), NodeResourcesFit)
+    job = bench.submit(pod("stopped", 4, on="n0"))
+    bench.submit(pod("p", 4))
+    bench.wait(1)
+    bench.planner.leave(job, job.template, bench.now)
+    bench.wait(PATIENCE / SECOND - 1)
+    plan = bench.plan()
+    assert (plan.knows_nodes, plan.start(0)) == (False, True)
+    bench.wait(1)
+    plan = bench.plan()
+    assert (plan.knows_nodes, plan.start(0)) == (True, False)
+
+
+@pytest.mark.parametrize(
+    ("cpus", "requests", "is_equivalent"), [((4,), (1, 2), True), ((4, 4), (1, 1), True), ((4, 4), (1, 2), False)]
+)
+def test_nodes_are_equivalent_if_there_is_one_node_or_one_shape(cpus, requests, is_equivalent):
+    bench = Bench(nodes(*cpus))
+    bench.submit(*(pod(f"p{number}", cpu) for number, cpu in enumerate(requests)))
+    assert bench.plan().planner.has_equivalent_nodes == is_equivalent
+
+
+def test_a_plan_is_outdated_once_the_nodes_have_other_pods():
+    bench = Bench(nodes(4))
+    job = bench.submit(pod("p"))
+    bench.plan()
+    assert not bench.planner.is_outdated()
+    bench.bind(job, job.template, "n0")
+    assert bench.planner.is_outdated()
+
+
+def test_only_the_first_ten_warnings_are_kept():
+    bench = Bench(nodes(4))
+    bench.submit(pod("p"))
+    plan = bench.plan()
+    for number in range(12):
+        plan.warn(str(number))
+    assert len(bench.planner.warnings) == 10
+
+
+@pytest.mark.parametrize(
+    ("priorities", "preempts"),
+    [([(1, True), (0, True)], True), ([(1, True), (1, True)], False), ([(0, True), (1, False)], False)],
+)
+def test_preemption_matters_once_a_job_that_may_use_it_outranks_another(priorities, preempts):
+    for plugins in ([Preemption], []):
+        store = Bench(nodes(4), *plugins).store
+        for priority in priorities:
+            store.note_priority(*priority)
+        assert store.preempts_by_priority == (preempts and bool(plugins))
+
+
+@pytest.mark.parametrize(("wanted_s", "wake_ns"), [(0.1 + 0.2, 300_000_000), (1.1e-6, 2000), (1e-9, 1000)])
+def test_a_policy_is_woken_at_a_whole_microsecond_in_the_future(wanted_s, wake_ns):
+    bench = Bench(nodes(4))
+    bench.submit(pod("p"))
+    plan = bench.plan()
+    plan.wake_at(wanted_s)
+    assert plan.wake_ns == wake_ns
