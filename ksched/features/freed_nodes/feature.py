@@ -16,7 +16,7 @@ from ksched.traces.kubernetes.recorded import is_cluster, workload_titles
 from ksched.traces.pools import NodePools
 from ksched.traces.replaying.nodes import cluster_nodes, node_names
 from ksched.traces.replaying.replay import snapshot_pods
-from ksched.traces.replaying.specs import object_name
+from ksched.traces.replaying.specs import object_names
 from ksched.traces.times import daemon_rows, services
 from ksched.traces.trace import workload_rows
 
@@ -40,7 +40,7 @@ class FreedNodesFeature(Feature[None]):
         pools = NodePools(trace.tables())
         rows = {name: row for row, node in enumerate(pools.rows) for name in node_names(node)}
         zones = {name: pools.zones[row] for name, row in rows.items()}
-        names = list(map(object_name, trace.workloads["name"].to_pylist(), trace.workloads["workload_id"].to_pylist()))
+        names = object_names(trace).to_pylist()
         placed: dict[str, list[str]] = {name: [] for name in names}
         for node, pod in self._table.pods():
             if not belongs_to_node(pod.pod.pod):

@@ -26,7 +26,7 @@ from ksched.traces import Trace
 from ksched.traces.replaying.pod_metadata import gang_count
 from ksched.traces.replaying.pod_templates import pods_of, with_pods
 from ksched.traces.replaying.replay import Arrival, Replay
-from ksched.traces.replaying.specs import object_name
+from ksched.traces.replaying.specs import object_names
 from ksched.traces.trace import column
 
 _GROUP = "pods"
@@ -130,8 +130,7 @@ class GroupLog:
         workloads = trace.workloads
         least = column(workloads, "gang_min")
         rows = (least > 1).nonzero()[0]
-        names, numbers = workloads.column("name"), column(workloads, "workload_id")
-        self._names = [object_name(names[row].as_py(), numbers.item(row)) for row in rows.tolist()]
+        self._names = object_names(trace).take(rows).to_pylist()
         self._least: Ints = least[rows].astype(np.int64)
         self._pods = pods
         self._held_ns: Counter[str] = Counter()

@@ -12,7 +12,7 @@ from ksched.common.makespan_lp import MAX_PAIRS, relax, resource_shares
 from ksched.traces.check.empty_nodes import usable_nodes
 from ksched.traces.recorded.recorded_placement import start_nodes
 from ksched.traces.replaying.dependencies import dependencies
-from ksched.traces.replaying.specs import object_name
+from ksched.traces.replaying.specs import object_names
 from ksched.traces.speeds import has_speeds, speed_matrix, speed_signal
 from ksched.traces.times import first_submission
 from ksched.traces.trace import Array, Trace, column, per_trace, valid, workload_rows
@@ -44,10 +44,8 @@ def top_speeds(trace: Trace, only_usable: bool = False) -> Array:
 
 def fastest_table(trace: Trace) -> pa.Table:
     """Build the table ``fastest``."""
-    workloads = trace.workloads
-    names = map(object_name, workloads["name"].to_pylist(), workloads["workload_id"].to_pylist())
     columns = {
-        "workload": pa.array(names, pa.string()).take(workload_rows(trace)),
+        "workload": object_names(trace).take(workload_rows(trace)),
         "replica": trace.pods["index"],
         "speed": top_speeds(trace),
     }

@@ -31,7 +31,7 @@ from ksched.runs.recording.samples import GPU, RESOURCES, Shape, StateSampler
 from ksched.tables import NodeTable
 from ksched.traces import Trace
 from ksched.traces.edit.resampling import undrawn_names
-from ksched.traces.replaying.specs import object_name
+from ksched.traces.replaying.specs import object_names
 from ksched.traces.times import first_submission
 from ksched.traces.trace import column, valid
 
@@ -231,9 +231,7 @@ class Recorder:
 
 def original_names(trace: Trace) -> pa.Table:
     """List the jobs whose name in a replay is not that of the trace: it was invalid, or a draw repeated the job."""
-    names = trace.workloads.column("name").to_pylist()
-    jobs = pa.array(map(object_name, names, column(trace.workloads, "workload_id").tolist()), pa.string())
-    table = pa.table({"job": jobs, "original_job": undrawn_names(trace)})
+    table = pa.table({"job": object_names(trace), "original_job": undrawn_names(trace)})
     return table.filter(pc.not_equal(table["job"], table["original_job"]))
 
 
@@ -248,12 +246,11 @@ def submitter_table(trace: Trace) -> pa.Table | None:
     workloads = trace.workloads
     if all(workloads.column(name).null_count == workloads.num_rows for name in (*_SUBMITTERS, "deadline")):
         return None
-    numbers = column(workloads, "workload_id").tolist()
     deadlines = np.maximum(column(workloads, "deadline") - first_submission(trace), 0)
     named = {name: pc.cast(workloads.column(name), "string").combine_chunks() for name in _SUBMITTERS}
     return pa.table(
         {
-            "workload": pa.array(map(object_name, workloads.column("name").to_pylist(), numbers), pa.string()),
+            "workload": object_names(trace),
             **{name: texts.dictionary_encode() for name, texts in named.items()},
             "t_deadline_us": pa.array(deadlines, pa.int64(), mask=~valid(workloads, "deadline")),
         }

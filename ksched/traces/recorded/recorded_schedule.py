@@ -9,7 +9,7 @@ import pyarrow as pa
 
 from ksched.traces.build import US_PER_S
 from ksched.traces.kubernetes.recorded import is_cluster
-from ksched.traces.replaying.specs import object_name
+from ksched.traces.replaying.specs import object_names
 from ksched.traces.schema import EndState, Quality
 from ksched.traces.times import daemon_rows, last_time, services, starts_late
 from ksched.traces.trace import Array, Trace, column, valid, workload_rows
@@ -71,7 +71,7 @@ def recorded_schedule(trace: Trace) -> pa.Table | None:
     restarts = count(np.arange(len(pods))) - count(last)
     return pa.table(
         {
-            "job": _job_names(trace, rows),
+            "job": object_names(trace).take(rows),
             "wait_s": pa.array(wait, mask=~started),
             "jct_s": pa.array(jct, mask=is_waiting | (count(last[~has_run_time]) > 0)),
             "restarts": pa.array(restarts, pa.int32()) if is_history else pa.nulls(len(rows), pa.int32()),
@@ -120,11 +120,6 @@ def _replicas(trace: Trace, start: Array, has_start: Array) -> _Replicas:
     return _Replicas(last, waited_until[last] - submit[order[firsts]] - np.add.reduceat(held, firsts))
 
 
-def _job_names(trace: Trace, rows: Array) -> pa.Array:
-    names = trace.workloads["name"].take(rows).to_pylist()
-    return pa.array(map(object_name, names, column(trace.workloads, "workload_id")[rows].tolist()), pa.string())
-
-
 def _deleted_while_waiting(trace: Trace) -> Array:
     """Mark the pods that were deleted before they started.
 
@@ -145,7 +140,7 @@ def never_ran(trace: Trace) -> pa.Table | None:
     job = workload_rows(trace)
     deleted = _deleted_while_waiting(trace)
     rows = np.setdiff1d(job[deleted], job[~deleted])
-    return pa.table({"job": _job_names(trace, rows)}) if len(rows) else None
+    return pa.table({"job": object_names(trace).take(rows)}) if len(rows) else None
 
 
 def never_ran_replicas(trace: Trace) -> set[tuple[str, int]]:
@@ -153,6 +148,5 @@ def never_ran_replicas(trace: Trace) -> set[tuple[str, int]]:
     pods = trace.pods
     is_pending = valid(pods, "end_state") & (column(pods, "end_state") == EndState.PENDING.value)
     rows = np.flatnonzero(is_pending & valid(pods, "t_end"))
-    workloads = trace.workloads.take(workload_rows(trace)[rows])
-    names = map(object_name, workloads["name"].to_pylist(), workloads["workload_id"].to_pylist())
+    names = object_names(trace).take(workload_rows(trace)[rows]).to_pylist()
     return set(zip(names, column(pods, "index")[rows].tolist(), strict=True))

@@ -24,7 +24,7 @@ from ksched.traces.replaying.dependencies import dependencies
 from ksched.traces.replaying.nodes import cluster_nodes, there_at_start
 from ksched.traces.replaying.pod_metadata import PodMetadata, label_text, node_limits
 from ksched.traces.replaying.service_identity import DerivedOwners, table_identities
-from ksched.traces.replaying.specs import object_name, priority_classes, shapes_of, us_to_ns
+from ksched.traces.replaying.specs import object_names, priority_classes, shapes_of, us_to_ns
 from ksched.traces.schema import EndState, ReplayMode
 from ksched.traces.times import cut_off, daemon_rows, first_submission, recorded_stays, services, starts_late
 from ksched.traces.trace import Array, Trace, column, per_trace, valid, workload_rows
@@ -476,8 +476,7 @@ class _LogicalPods:
         self.origins = origins_of(trace) if is_cluster(trace) else None
         self._own_names = _unique_names(trace) if self.origins is not None and mode != "timestamp" else None
         self.siblings = np.bincount(self.workload_row[self.rows], minlength=trace.workloads.num_rows)
-        self._names = trace.workloads.column("name")
-        self._listed: list[str] | None = None
+        self._names = object_names(trace)
         self.metadata = PodMetadata(trace, mode, self.siblings)
         self._lasting: dict[int, tuple[str, Pod]] = {}
         self.has_owner = self._needs_owner(mode, has_workloads)
@@ -511,22 +510,20 @@ class _LogicalPods:
 
     def workload_name(self, workload: int) -> str:
         """Return the Kubernetes name of the workload in this row."""
-        if self._listed is not None:
-            return self._listed[workload]
-        return object_name(self._names[workload].as_py(), int(self.workload_id[workload]))
+        name: str = self._names[workload].as_py()
+        return name
 
     def workload_names(self, workloads: Array) -> list[str]:
         """Return the Kubernetes names of the workloads in these rows."""
-        return list(map(object_name, self._names.take(workloads).to_pylist(), self.workload_id[workloads].tolist()))
+        names: list[str] = self._names.take(workloads).to_pylist()
+        return names
 
     def names(self) -> list[str]:
-        """Return the names of all logical pods as bare Pods, and cache the workloads' names."""
-        self._listed = list(map(object_name, self._names.to_pylist(), self.workload_id.tolist()))
+        """Return the names of all logical pods as bare Pods."""
+        names = self._names.to_pylist()
         rows = self.rows.tolist()
         workloads = self.workload_row[self.rows].tolist()
-        return [
-            self._pod_name(self._listed[workload], workload, row) for workload, row in zip(workloads, rows, strict=True)
-        ]
+        return [self._pod_name(names[workload], workload, row) for workload, row in zip(workloads, rows, strict=True)]
 
     def _pod_name(self, name: str, workload: int, row: int) -> str:
         if self._own_names is not None and (own := self._own_names[row]):

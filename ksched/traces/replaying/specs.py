@@ -41,7 +41,7 @@ _MAX_SPECS = 1 << 13
 """Shapes whose specs are kept. Another copy of a template is cheap."""
 _ADD_TO_REQUESTS = frozenset({"initContainers", "overhead", "resources", "runtimeClassName"})
 """Fields with which a pod's request may differ from that of its container."""
-_VALID_NAME = re.compile(r"(?!-)[a-z0-9-]{1,50}(?<!-)")
+_VALID_NAME = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,48}[a-z0-9])?")
 _INVALID_NAME = re.compile(r"[^a-z0-9-]+")
 _OPERATORS = {
     ConstraintOp.EQ: "In",
@@ -395,6 +395,17 @@ def object_name(name: str | None, workload_id: int) -> str:
     return f"{clean[:40].strip('-') or 'w'}-{workload_id}"
 
 
+@per_trace
+def object_names(trace: Trace) -> pa.Array:
+    """Return :func:`object_name` of each workload."""
+    names = trace.workloads["name"].cast(pa.string()).combine_chunks()
+    is_valid = pc.match_substring_regex(names, f"^{_VALID_NAME.pattern}$")
+    is_renamed = pc.invert(is_valid.fill_null(False))
+    numbers = trace.workloads["workload_id"].filter(is_renamed)
+    renamed = map(object_name, names.filter(is_renamed).to_pylist(), numbers.to_pylist())
+    return pc.replace_with_mask(names, is_renamed, pa.array(renamed, pa.string()))
+
+
 def us_to_ns(us: Array, where: str) -> Array:
     """Convert to int64 nanoseconds. Raise InputError on overflow."""
     if us.size and int(us.max()) > MAX_US:
@@ -402,5 +413,5 @@ def us_to_ns(us: Array, where: str) -> Array:
     return np.asarray(us * 1000)
 
 
-__all__ = ["DEFAULT_MAX_PODS", "PARTITION_LABEL", "Shapes", "cluster_nodes", "object_name", "priority_class_name",
-           "priority_classes", "shapes_of", "us_to_ns", "workload_rows"]  # fmt: skip
+__all__ = ["DEFAULT_MAX_PODS", "PARTITION_LABEL", "Shapes", "cluster_nodes", "object_name", "object_names",
+           "priority_class_name", "priority_classes", "shapes_of", "us_to_ns", "workload_rows"]  # fmt: skip
