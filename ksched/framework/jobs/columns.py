@@ -28,7 +28,7 @@ FIXED |= dict.fromkeys(("submit_s", "deadline_s", "estimate_s", "requested_s"), 
 _NO_TEXTS = (0,) * len(TEXT_COLUMNS)
 _TYPES = FIXED | {"expected_s": "d", "preempts": "b", "preemptible": "b", "is_daemon": "b"}
 _CHANGING = dict.fromkeys(("shape", "size", "min_size", "pods", "max_size", "limit", "since", "works_since"), "q")
-_CHANGING |= dict.fromkeys(("admitted", "needed", "threshold", "reported"), "q")
+_CHANGING |= dict.fromkeys(("admitted", "needed", "kind_number", "reported"), "q")
 _CHANGING |= dict.fromkeys(("waits", "stalled", "elastic"), "b")
 _CHANGING |= dict.fromkeys(("ran_s", "service", "done_s", "ran_s_rate", "service_rate", "done_s_rate"), "d")
 _DTYPES: dict[str, np.dtype[Any]] = {"q": np.dtype(np.int64), "d": np.dtype(np.float64), "b": np.dtype(np.bool_)}
@@ -48,9 +48,8 @@ class Row:
 
     ``done_s`` grows from ``works_since``, which is later while a run-time model adds seconds to the job's start.
     ``needed`` counts the pods that it takes to start, and is 0 where counts by node do not tell whether they fit.
-    ``threshold`` is that number while it ``waits``, and otherwise NEVER. ``reported`` is the number of the reason with
-    which it was last reported as waiting, or -1. ``remembered`` has its values in the policies' own columns while it
-    is not listed.
+    ``kind_number`` is that of its ``kind``, or 0. ``reported`` is the number of the reason with which it was last
+    reported as waiting, or -1. ``remembered`` has its values in the policies' own columns while it is not listed.
 
     Attributes:
         work_s: How long the pods that it starts next would run at speed 1. An overrun job is expected to start over.
@@ -73,9 +72,9 @@ class Row:
         self.id = number
         self.priority = priority
         self.shape = shape
-        self.pods = self.min_size = self.max_size = self.limit = self.needed = self.threshold = pods
+        self.pods = self.min_size = self.max_size = self.limit = self.needed = pods
         self.expected_s = self.work_s = expected_s
-        self.size = self.admitted = self.since = self.works_since = 0
+        self.size = self.admitted = self.kind_number = self.since = self.works_since = 0
         self.ran_s = self.service = self.done_s = self.ran_s_rate = self.service_rate = self.done_s_rate = 0.0
         self.rank = 0.0
         self.waits = self.is_regular = True

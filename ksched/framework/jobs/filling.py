@@ -16,7 +16,7 @@ from ksched.framework.jobs.room import Kind
 from ksched.framework.jobs.search import NO_CAPACITY
 from ksched.tables.arrays import BoolArray, IntArray
 
-_FEW_JOBS = 256
+_FEW_JOBS = 128
 """Up to so many jobs, a loop finds those that may start faster than NumPy."""
 _ANY_WORK: Mapping[Kind, float] = {}
 _WAITS = attrgetter("waits")
@@ -102,10 +102,12 @@ def _fitting_in_order(plan: PlanState, rows: IntArray, most_work_s: Mapping[Kind
     room = plan.planner.room
     jobs = plan.planner.store.rows
     has_exceptions = plan.has_exceptions
-    if has_exceptions or len(rows) > _FEW_JOBS:
-        read = plan.jobs.columns.read
-        needed = np.where(plan.waiting, plan.needed(slice(None)), NEVER) if has_exceptions else read("threshold")
+    read = plan.jobs.columns.read
+    if has_exceptions:
+        needed = np.where(plan.waiting, plan.needed(slice(None)), NEVER)
         rows = rows[(room.totals(read("shape"), exact=False) >= needed)[rows]]
+    elif len(rows) > _FEW_JOBS:
+        rows = rows[room.find_fitting(read("kind_number")[rows])]
     at_first = room.fitting
     for row in rows.tolist():
         job = jobs[row]

@@ -43,6 +43,7 @@ class JobQueue:
     def add(self, job: Row, kind: Kind) -> None:
         """Let a job wait until its kind fits."""
         job.kind = kind
+        job.kind_number = kind.number
         if not kind.waiting:
             self._room.wanted |= kind.bit
         kind.waiting += 1
@@ -56,6 +57,7 @@ class JobQueue:
         kind = job.kind
         assert kind is not None
         job.kind = None
+        job.kind_number = 0
         kind.waiting -= 1
         if not kind.waiting:
             self._room.wanted ^= kind.bit

@@ -20,13 +20,15 @@ from ksched.framework.jobs.capacity import (
     tightest_nodes,
 )
 from ksched.tables import NODE, USAGE, NodeView
-from ksched.tables.arrays import BoolArray, Int64Array, grown
+from ksched.tables.arrays import BoolArray, Int64Array, IntArray, grown
 
 _BITS = 64
 _FIELD = (1 << _BITS) - 1
 _ZERO = 1 << _BITS - 1
 _ALWAYS = 1
 """The bit of the uncounted kind."""
+_NO_FIELD = -1
+"""Stands for a field after the last one, in which no bit is set."""
 _SPARE_KINDS = 1024
 """So many kinds are counted even if no job of theirs waits."""
 _KEPT_PER_CHANGE = 32
@@ -59,13 +61,14 @@ class _Computed(dict[int, int]):
 class Kind:
     """The jobs that need so many ``pods`` of a ``shape``. ``bit`` is set in ``Room.fitting`` while one of them fits.
 
-    A kind that is no longer counted has the bit 0. ``waiting``, ``entries`` and ``work_s`` belong to the
-    :class:`~ksched.framework.jobs.queue.JobQueue`.
+    A kind that is no longer counted has the bit 0. Its ``number`` is positive, and stays when its ``field`` changes.
+    ``waiting``, ``entries`` and ``work_s`` belong to the :class:`~ksched.framework.jobs.queue.JobQueue`.
     """
 
-    __slots__ = ("bit", "entries", "field", "mask", "pods", "shape", "shift", "step", "waiting", "work_s")
+    __slots__ = ("bit", "entries", "field", "mask", "number", "pods", "shape", "shift", "step", "waiting", "work_s")
 
-    def __init__(self, shape: int, pods: int) -> None:
+    def __init__(self, number: int, shape: int, pods: int) -> None:
+        self.number = number
         self.shape = shape
         self.pods = pods
         self.step = self.field = self.shift = self.mask = 0
@@ -106,7 +109,9 @@ class Room:
         self.kinds: dict[tuple[int, int], Kind] = {}
         self._changes = 0
         """The calls of :meth:`shift` since the last new kind."""
-        self.uncounted = Kind(-1, 0)
+        self.uncounted = Kind(1, -1, 0)
+        self._field_of_kind = array("q", [_NO_FIELD, self.uncounted.field])
+        """By a kind's number."""
         self.fitting = _ALWAYS
         self.wanted = 0
         self.is_ordered_by_name = False
@@ -270,6 +275,13 @@ class Room:
             bits ^= kind.bit
             yield kind
 
+    def find_fitting(self, numbers: Int64Array) -> IntArray:
+        """Return the positions among some kinds' numbers of those that wait and fit."""
+        size = (len(self._by_field) + 1) * self._width // 8
+        by_field = np.frombuffer((self.fitting & self.wanted).to_bytes(size, "little"), self._count_type)
+        fields = np.frombuffer(self._field_of_kind, np.int64)[numbers]
+        return by_field[fields].nonzero()[0]
+
     def counts(self, shape: int) -> Int64Array:
         """Count the pods of a shape that fit on each node and its devices, int64[nodes]."""
         kind = self._kind_of(shape)
@@ -368,7 +380,8 @@ class Room:
         if kind is None:
             if self._is_outdated():
                 self._start()
-            kind = Kind(shape, pods)
+            kind = Kind(len(self._field_of_kind), shape, pods)
+            self._field_of_kind.append(_NO_FIELD)
             self._add_field(kind)
         return kind
 
@@ -448,7 +461,7 @@ class Room:
         top = 1 << self._width - 1
         self._biases.append(max(top - kind.pods, 0))
         kind.step = self.steps[kind.shape]
-        kind.field = field
+        kind.field = self._field_of_kind[kind.number] = field
         kind.shift = field * self._width
         kind.bit = top << kind.shift
         kind.mask = 2 * top - 1 << kind.shift

@@ -11,7 +11,7 @@ import numpy as np
 
 from ksched.framework.groups.quorum import quorum
 from ksched.framework.jobs.capacity import CapacityModel, Devices, Placement
-from ksched.framework.jobs.columns import FIXED, NEVER, TEXT_COLUMNS, Columns, PodsRow, Row, expected_run
+from ksched.framework.jobs.columns import FIXED, TEXT_COLUMNS, Columns, PodsRow, Row, expected_run
 from ksched.framework.jobs.completed import CompletionLog
 from ksched.framework.jobs.graph import GraphStore
 from ksched.framework.jobs.node_limits import Labels
@@ -449,11 +449,11 @@ class JobStore:
         if not exists or job in self._hidden:
             self._unlist(row)
             return
+        self._put_in(job)
         if row.is_listed:
             self.columns.update(row)
         else:
             self.columns.insert(row, self.columns.position(row))
-        self._put_in(job)
 
     def _take_out(self, row: Row) -> None:
         """Remove a job from the queue and the expected ends, whose order depends on its values."""
@@ -510,7 +510,6 @@ class JobStore:
         row.waits = exists and size < row.limit and size < pods
         # Counts by node say nothing about pods that differ, or about a job that may stay where it is.
         row.needed = 0 if size or row.shape in self.capacity.means else job.min_size
-        row.threshold = row.needed if row.waits else NEVER
         row.admitted = len(job.nodes | job.queued) if job.queued else placed
         row.stalled = row.admitted > placed
         if row.stalled:

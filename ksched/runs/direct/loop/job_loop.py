@@ -212,11 +212,11 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
     def _wait(self, row: TraceRow, now: int, reason: int) -> None:
         row.reported = reason
         self._planner.store.columns.update(row, "reported")
-        self._events.extend((now, row.id, reason))
+        self._events.fromlist([now, row.id, reason])
 
     def _start(self, row: TraceRow, placement: Placement, now: int) -> None:
         """Note a job's start, and schedule its end."""
-        self._events.extend((now, row.id, _START))
+        self._events.fromlist([now, row.id, _START])
         self._nodes.fromlist(placement.rows)
         run_ns = self._rows.run_ns[row.id]
         speed = 1.0

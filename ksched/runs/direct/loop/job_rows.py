@@ -154,8 +154,8 @@ class JobRows:
         row.texts = group.texts
         row.exits = row.numbers = row.views = row._job = None
         row.is_shown = False
-        store.columns.insert(row, len(store.rows))
         store.queue.add(row, group.kind)
+        store.columns.insert(row, len(store.rows))
         store.changed[row] = None
         if store.graph.is_active:
             store.graph.enter(row.job)
@@ -186,7 +186,6 @@ class JobRows:
         row.size = row.admitted = row.pods
         row.waits = False
         row.needed = 0
-        row.threshold = NEVER
         row.since = row.works_since = row.started_ns = now
         row.ran_s_rate = 1.0
         row.service_rate = row.pods * row.group.service
