@@ -206,8 +206,10 @@ def from_rival(
     has_direction = own.metric.better != "none"
     is_ahead = (gap < 0) == (own.metric.better == "lower")
     leader, follower = (own.policy, rival.policy) if is_ahead else (rival.policy, own.policy)
-    if has_direction and gaps_beside(comparison, leader, own.workload, own.column):
-        return replace(difference, verdict=INCOMPARABLE, is_comparable=False)
+    if has_direction and (bars := gaps_beside(comparison, leader, own.workload, own.column)):
+        other = follower if follower in bars else next(iter(bars))
+        reason = f"{leader} {bars[other].against(other)}"
+        return replace(difference, verdict=INCOMPARABLE, is_comparable=False, why_incomparable=reason)
     if has_direction and overtakers(comparison, own.workload, own.column, leader, [follower]):
         return replace(difference, evidence=Evidence(Significance.CONTRADICTED, Reason.NOT_OVERALL))
     # If the two have different pods in common with the baseline, their own values may rank them the other way.

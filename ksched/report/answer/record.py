@@ -107,6 +107,7 @@ class Difference:
         share: The size of a regression or gain, on the scale of the trade-off chart; NaN for other differences.
         is_of_subset: Whether the values leave out jobs that only one side started or finished.
         own_end: The same with each policy measured until its own end, if that has the other sign.
+        why_incomparable: What bars the leader, if a comparison with a rival is incomparable.
     """
 
     policy: str
@@ -123,6 +124,7 @@ class Difference:
     share: float = field(default=math.nan, compare=False)
     is_of_subset: bool = field(default=False, compare=False)
     own_end: Difference | None = field(default=None, compare=False)
+    why_incomparable: str = field(default="", compare=False)
 
     def __getstate__(self) -> dict[str, Any]:
         # A metric's function may be a closure, or live in a file that another process lacks.

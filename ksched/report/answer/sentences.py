@@ -333,7 +333,7 @@ def _leads_with_rival(finding: Finding) -> bool:
 def _against_baseline(answer: Answer, finding: Finding) -> str:
     """State the result, without the policy's own value if the line before has that."""
     rival = finding.rival if _leads_with_rival(finding) else None
-    is_repeated = rival is not None and _value_texts(rival)[0] == _value_texts(finding.result)[0]
+    is_repeated = rival and rival.is_comparable and _value_texts(rival)[0] == _value_texts(finding.result)[0]
     return _qualified_result(answer, finding.result, values=_other_value(finding.result) if is_repeated else "")
 
 
@@ -342,12 +342,18 @@ def _against_stronger(answer: Answer, finding: Finding) -> list[str]:
     rival = finding.rival
     if rival is None or not _leads_with_rival(finding):
         return []
-    text = _qualified_result(answer, rival)
     if not rival.is_comparable:
-        text = f"No winner: {text}, but the two are incomparable"
-    elif caveat(rival) and not _failed_test(rival) and caveat(finding.result) == "":
+        return [f"No winner: {_incomparable(rival)}."]
+    text = _qualified_result(answer, rival)
+    if caveat(rival) and not _failed_test(rival) and caveat(finding.result) == "":
         text += f": {caveat(rival)}"
     return [f"{text}."]
+
+
+def _incomparable(rival: Difference) -> str:
+    """Give the reason and no values, since the two means may be over different jobs."""
+    noun = rival.metric.noun(rival.part)
+    return f"{rival.policy} and {rival.other} are incomparable in {noun}, since {rival.why_incomparable}"
 
 
 def _opponent(answer: Answer, name: str, following: str = "") -> str:
@@ -367,11 +373,14 @@ def _beside_others(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]
         named = {cost.column for cost in first.named_costs}
         costs = [cost for cost in costs if cost.column not in named]
         if first.rival and _leads_with_rival(first):
-            if costs:
+            if costs and first.rival.is_comparable:
                 subject = "it" if is_only else first.result.policy
                 yield f"Against {first.rival.other}, {subject} has {costs_text(costs[:MAX_NAMED_REGRESSIONS])}."
         elif first.rival and not (first.opposite or _is_outclassed(answer, first.rival)):
-            yield f"{_rival(answer, first.rival, is_only)}{_with_costs(costs[:MAX_NAMED_REGRESSIONS])}."
+            if first.rival.is_comparable:
+                yield f"{_rival(answer, first.rival, is_only)}{_with_costs(costs[:MAX_NAMED_REGRESSIONS])}."
+            else:
+                yield f"{_incomparable(first.rival)}."
         yield from _today(answer, first)
         return
     for result in _grid_results_of(answer, first.result.policy)[1:]:
@@ -847,7 +856,7 @@ def _outcomes(answer: Answer, differences: Sequence[Difference]) -> str:
         groups.setdefault(difference.verdict if has_verdict else "no verdict", []).append(difference)
     parts = []
     for outcome, group in groups.items():
-        if outcome == "equal":
+        if outcome in ("equal", INCOMPARABLE):
             places = _places(answer, [one.workload for one in group])
         else:
             places = listed([f"{answer.workloads[one.workload]} ({_change(one, one.change)})" for one in group])

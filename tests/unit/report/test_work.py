@@ -124,3 +124,25 @@ def test_a_horizon_excuses_neither_lost_nor_refused_jobs():
     assert behind(jobs=0.499) is None
     assert behind(jobs=0.499, unstarted=0.001) == "jobs"
     assert behind(jobs=0.5, lost=0.4) == "survivors"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("means", "work", "sentence"),
+    [
+        (
+            {"mine": 50, "other": 46},
+            {"other": Work(0.5, 0.5)},
+            "\nmine and other are incomparable in mean wait per pod, since other did less work than mine.",
+        ),
+        (
+            {"mine": 46, "other": 50},
+            {"base": Work(0.5, 0.5), "mine": Work(0.5, 0.5)},
+            "No winner: mine and other are incomparable in mean wait per pod, since mine did less work than other.",
+        ),
+    ],
+)
+def test_an_incomparable_rival_gets_a_reason_and_no_number(means, work, sentence):
+    text = str(invented(waits(base=100, **means), work=work, focus=["mine"]).answer)
+    assert sentence in text
+    assert "8%" not in text and "8.0%" not in text and "8.7%" not in text
