@@ -11,7 +11,7 @@ from typing import Any
 
 from ksched.errors import InputError
 from ksched.experiments.inspection.queries import ExplainedDecision, LoopAnswers
-from ksched.experiments.inspection.recorded_choices import RecordedChoices, recall, took_table_loop
+from ksched.experiments.inspection.recorded_choices import RecordedChoices, last_attempts, recall, took_table_loop
 from ksched.experiments.inspection.reopen import RecordedRun, equals, find_pod, find_run
 from ksched.experiments.inspection.session import RunSession
 from ksched.experiments.inspection.specs import change_notes, check_experiment_exists, fallback_note, spec_of
@@ -235,14 +235,11 @@ def explain_run(
         found = _recall_pod(found, pods[-1], experiment, data, answers)
     choices = RecordedChoices.of(found)
     number = choices.last(key) if attempt is None else choices.find(key, attempt)
-    streak, *following = (each for each in choices.about(key) if each.number >= number)
-    choice, attempts = streak.choice, streak.attempts[-1]
-    for later in following:
-        if later.choice.attempt <= attempts:  # a new pod of the same name
-            break
-        attempts = later.attempts[-1]
+    streaks = [streak for streak in choices.about(key) if streak.number >= number]
+    choice = streaks[0].choice
+    attempts = last_attempts(streaks)[0]
     if attempt is None:
-        attempt = streak.attempts[-1]
+        attempt = streaks[0].attempts[-1]
     explainer = RunExplainer(found, choices, experiment, data, answers)
     repeat = explainer.explain_repeat(number, attempt, fit_on) if attempt > choice.attempt else None
     if repeat is None:

@@ -7,7 +7,7 @@ record of such a run: the simulation must bind the same pods to the same nodes a
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 from dataclasses import replace
 from functools import lru_cache
@@ -68,6 +68,16 @@ class Streak(NamedTuple):
     def attempts(self) -> range:
         """The pod's attempts that it covers."""
         return range(self.choice.attempt, self.choice.attempt + self.length)
+
+
+def last_attempts(streaks: Iterable[Streak]) -> list[int]:
+    """Return the last attempt of each pod that had one name. A pod that replaces another counts from 1 again."""
+    lasts: list[int] = []
+    for streak in streaks:
+        if lasts and streak.choice.attempt > lasts[-1]:
+            lasts.pop()
+        lasts.append(streak.attempts[-1])
+    return lasts
 
 
 class RecordedChoices:
@@ -163,14 +173,15 @@ class RecordedChoices:
         """Return the ``seq`` of the next row about a pod from ``start`` on, or of one that covers an ``attempt``."""
         streaks = self.about(pod)
         found = [s.number for s in streaks if (s.number >= start if attempt is None else attempt in s.attempts)]
-        if not found:
-            raise InputError(
-                f"there is no later decision about {pod}"
-                if attempt is None
-                else f"there is no attempt {attempt} to place {pod}; attempts: {sum(s.length for s in streaks)}",
-                where=self._where,
-            )
-        return next((number for number in found if number >= start), found[0])
+        if found:
+            return next((number for number in found if number >= start), found[0])
+        if attempt is None:
+            raise InputError(f"there is no later decision about {pod}", where=self._where)
+        lasts = last_attempts(streaks)
+        hint = f"the highest is {max(lasts)}"
+        if len(lasts) > 1:
+            hint += f", since each of the {len(lasts)} pods with this name counts from 1; `ksched life` shows them"
+        raise InputError(f"there is no attempt {attempt} to place {pod}", where=self._where, hint=hint)
 
     def last(self, pod: str) -> int:
         """Return the ``seq`` of the last row about a pod."""

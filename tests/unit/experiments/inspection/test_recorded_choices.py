@@ -112,3 +112,16 @@ def test_an_external_scheduler_is_refused(tmp_path):
     trace = {"path": "trace", "replay": {"mode": "timestamp", "decisions": "none"}}
     with pytest.raises(InputError, match="decisions: none"):
         make_plan(load_experiment(experiment_file(tmp_path, trace=trace, policy={"command": ["true"]})))
+
+
+def test_the_attempts_of_pods_with_one_name_are_not_added_up(tmp_path):
+    make_trace(tmp_path, [{"run_us": 900 * S}], [{}, {}])
+    faults = {"schedule": [{"at": "10s", "for": "1h", "node_crash": {"node": "n0"}}]}
+    trace = {"path": "trace", "replay": {"mode": "timestamp", "expand": "pods"}}
+    path = experiment_file(tmp_path, trace=trace, faults=faults, axes={"policy": {"first": "FirstFit"}, "seed": [1]})
+    ksched.run_experiment(path, tmp_path / "out", jobs=1)
+    assert [row["attempt"] for row in find_run(tmp_path / "out").rows("decisions")] == [1, 1]
+    with pytest.raises(InputError, match=r"(?s)no attempt 2 .*the highest is 1, since each of the 2 pods"):
+        ksched.explain_run(tmp_path / "out", "w0", attempt=2)
+    assert ksched.explain_run(tmp_path / "out", "w0", attempt=1).decision.node == "n0"
+    assert ksched.explain_run(tmp_path / "out", "w0").decision.node == "n1"
