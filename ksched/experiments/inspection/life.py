@@ -37,7 +37,8 @@ from ksched.tables import PodView
 if TYPE_CHECKING:
     import pandas as pd
 
-_TIMES = ("t_create_us", "t_scheduled_us", "t_running_us", "t_finished_us", "t_end_us", "t_deleted_us")
+_ENDS = ("t_finished_us", "t_end_us", "t_deleted_us")
+_TIMES = ("t_create_us", "t_scheduled_us", "t_running_us", *_ENDS)
 _UNINTERRUPTED = ("scheduled", "unschedulable", "pending")
 _NO_ATTEMPTS = "Scheduling attempts are not shown, because the run stored none (decisions: none)."
 _AFTERMATH_US = 1_000_000
@@ -141,12 +142,22 @@ def _life_on_route(run: RecordedRun, spec: RunSpec, pods: Sequence[TableRow]) ->
     return _simulated_life(run, spec, pods, route)
 
 
+def _last_event_us(pod: TableRow, run_end_us: int) -> int:
+    """Return the time after which nothing more happens to a pod."""
+    recorded_us: int = max(pod[column] for column in _TIMES if pod.get(column) is not None)
+    if pod["t_scheduled_us"] is None and pod["t_deleted_us"] is None:
+        return max(recorded_us, run_end_us)
+    if any(pod.get(column) is not None for column in _ENDS):
+        return recorded_us + _AFTERMATH_US
+    # It runs until the end, and may stall or restart without a recorded time.
+    return max(recorded_us + _AFTERMATH_US, run_end_us)
+
+
 def _simulated_life(run: RecordedRun, spec: RunSpec, pods: Sequence[TableRow], route: Route) -> list[LifeEvent]:
     """Re-simulate up to the end of ``pods``. Raises InputError if decisions or the pods' times differ by then."""
     times = {pod[column] for pod in pods for column in _TIMES if pod.get(column) is not None}
     run_end_us = run.facts["t_end_us"]
-    waiting = any(pod["t_scheduled_us"] is None and pod["t_deleted_us"] is None for pod in pods)
-    end_us = max(run_end_us, *times) if waiting else max(times) + _AFTERMATH_US
+    end_us = max(_last_event_us(pod, run_end_us) for pod in pods)
     choices, checked = RecordedChoices.read(run.folder), 0
     stop_us = end_us - choices.offset_us
 
