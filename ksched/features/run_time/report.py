@@ -1,4 +1,4 @@
-"""Report the slowdown of pods by interference and slower nodes."""
+"""Report the slowdown of pods by the run-time model and by slower nodes."""
 
 from __future__ import annotations
 
@@ -16,28 +16,28 @@ _NEED = feature_need("run_time", "a run-time model", "give the nodes a column `s
 
 @metric(
     "interference_mean",
-    title="Slowdown by neighbours, mean",
+    title="Slowdown while running, mean",
     unit="times",
     better="lower",
-    term="mean interference slowdown",
+    term="mean slowdown while running",
     needs=(_NEED,),
 )
 def interference_mean(run: RunTables) -> float:
-    """Time that pods ran over the time they would have run alone on their node, mean over pods. Requires
-    ``run_time``."""
+    """Time that pods ran over the time they would have run alone on their node, mean over pods. It includes
+    interference, and what slows a whole gang, such as a network partition in a ``job_speed``. Requires ``run_time``."""
     return _slowdown(run, "mean")
 
 
 @metric(
     "interference_p99",
-    title="Slowdown by neighbours, p99",
+    title="Slowdown while running, p99",
     unit="times",
     better="lower",
-    term="p99 interference slowdown",
+    term="p99 slowdown while running",
     needs=(_NEED,),
 )
 def interference_p99(run: RunTables) -> float:
-    """99th percentile of the slowdown by interference. Requires ``run_time``."""
+    """99th percentile of the same slowdown. Requires ``run_time``."""
     return _slowdown(run, "p99")
 
 
@@ -50,14 +50,14 @@ def interference_p99(run: RunTables) -> float:
     needs=(_NEED,),
 )
 def run_time_factor(run: RunTables) -> float:
-    """Total run time over nominal run time, which reflects interference and node speed. Requires ``run_time``."""
+    """Total run time over nominal run time, which reflects that slowdown and node speed. Requires ``run_time``."""
     rows = run.of_measured_jobs("run_times")
     return math.nan if rows is None or not rows["work_s"].sum() else float(rows["run_s"].sum() / rows["work_s"].sum())
 
 
 def _slowdown(run: RunTables, statistic: str) -> float:
     rows = run.of_measured_jobs("run_times")
-    # Without a model, the table comes from the trace's speeds, and nothing interferes.
+    # Without a model, the table comes from the trace's speeds, and nothing else slows a pod.
     if rows is None or run.run.config["cluster"].get("run_time") is None:
         return math.nan
     ran = rows[rows["alone_s"] > 0]
@@ -74,6 +74,6 @@ def section(comparison: Comparison, workload: str) -> Section:
     clauses = [f"{mean:.2f} times as long under {policy}" for policy, mean in means.items() if not math.isnan(mean)]
     return Section(
         "Slowdown",
-        sentences=[f"Interference makes pods take {listed(clauses)}."] if clauses else [],
+        sentences=[f"Compared with running alone on their node, pods take {listed(clauses)}."] if clauses else [],
         tables=metric_table(comparison, workload, [one.name for one in METRICS]),
     )
