@@ -166,6 +166,11 @@ def is_percentage(header: str) -> bool:
     return bool(re.search(r"%|\b(percent|pct)$", words_of(header)))
 
 
+def is_factor(header: str) -> bool:
+    """Return whether a header says that its values are factors."""
+    return bool(re.search(r"\b(factor|relative)\b", words_of(header)))
+
+
 def is_forecast(header: str) -> bool:
     """Return whether a header names predicted values."""
     return bool(re.search(r"forecast|predict", words_of(header)))

@@ -42,6 +42,8 @@ from ksched.units import US_PER_HOUR
 _MAX_PRICE_PER_KWH = 5
 """A median price above this is taken to be per MWh, unless its header says otherwise."""
 _MIN_GRAMS_PER_KWH = 2
+_MAX_UNSTATED_SPEED = 4
+"""A node rarely gets faster than this, so a higher speed needs a header that calls it a factor."""
 _MAX_GAP_STEPS = 4
 _MAX_NAMED = 5
 _NEVER_NEGATIVE = {CARBON: "a carbon intensity", SPEED: "a speed"}
@@ -313,19 +315,34 @@ def _rank(header: str, quantity: Quantity) -> tuple[bool, ...]:
 
 def _factors(table: Samples, quantities: Mapping[str, Quantity]) -> dict[str, float]:
     """Return the factor of each column of one signal. Those that state no unit share one."""
+    if any(quantity.name == SPEED for quantity in quantities.values()):
+        return {header: _speed_factor(table, header) for header in quantities}
     unstated = [header for header, quantity in quantities.items() if quantity.factor is None]
     medians = [np.nanmedian(np.abs(_thinned(table.values[header]))) for header in unstated]
     usual = float(np.median(medians)) if medians else 0.0
     return {header: unit_factor(table.rows, header, quantity, usual) for header, quantity in quantities.items()}
 
 
+def _speed_factor(table: Samples, header: str) -> float:
+    """Return the factor of a column of speeds, and report it. Refuse values that may be another kind of speed."""
+    names = [header, *filter(headers.is_speed, [_file_name(table)])]
+    if any(map(headers.is_percentage, names)):
+        table.rows.note(header, "read as a percentage of the speed of nodes, which is 100 until the first value")
+        return 0.01
+    is_high = table.values[header] > _MAX_UNSTATED_SPEED
+    if is_high.any() and not any(map(headers.is_factor, names)):
+        problem = "is high for a factor on the speed of nodes, and may be a percentage or another speed"
+        hint = (
+            "in the header or the file's name, replace 'speed' with 'speed factor' (2 halves run times), "
+            "'speed (%)', or a name such as 'wind speed' for a signal that only plugins read"
+        )
+        raise table.rows.fault(int(is_high.argmax()), header, problem, hint)
+    table.rows.note(header, "read as a factor on the speed of nodes, which is 1 until the first value")
+    return 1.0
+
+
 def unit_factor(rows: Rows, header: str, quantity: Quantity, usual: float) -> float:
     """Return one column's factor, and report it. ``usual`` is the size of the values that have no unit."""
-    if quantity.name == SPEED:
-        if headers.is_percentage(header):
-            rows.note(header, "read as a percentage of the speed of nodes, which is 100 until the first value")
-            return 0.01
-        rows.note(header, "read as a factor on the speed of nodes, which is 1 until the first value")
     if quantity.name not in (CARBON, PRICE):
         return 1.0
     if not quantity.is_understood:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from fractions import Fraction
 from random import Random
 
@@ -11,6 +12,7 @@ import pytest
 
 import ksched
 from ksched.errors import KschedError
+from ksched.features.run_time.report import interference_mean, section
 
 pytestmark = pytest.mark.slow
 
@@ -66,6 +68,12 @@ def test_a_job_stalls_until_the_speed_rises(cluster):
 def test_life_shows_a_stall():
     lines = evaluate([job("j", 0, 150)], OUTAGE).life("j").text()
     assert "100 s  kubelet     stalled: its speed is 0\n200 s  kubelet     continues at speed 0.5\n" in lines
+
+
+def test_life_shows_a_stall_that_lasts_until_the_run_ends(cluster):
+    life = evaluate([job("j", 0, 150)], OUTAGE[:2], cluster).life("j")
+    assert life.table.iloc[-1].tolist() == [100 * 10**6, "kubelet", "stalled: its speed is 0"]
+    assert not life.notes
 
 
 def test_a_job_that_is_done_when_its_node_stalls_ends(cluster):
@@ -163,6 +171,9 @@ def test_a_partition_stalls_only_the_gangs_that_it_splits(tmp_path, cluster):
     jobs = [job("split", 0, 100, 5, pods=2, gang_min=2), job("alone", 0, 100)]
     result = evaluate(jobs, steps, with_model(tmp_path, cluster, method), nodes="ab", signal="side", policy="fifo")
     assert ends(result) == {"split": 130, "alone": 100}
+    slowdown = section(result.comparison, result.comparison.workloads[0])
+    assert "1.20 times as long" in slowdown.sentences[0]  # two pods of three take 1.3 times as long
+    assert not re.search("interference|neighbours", f"{slowdown.sentences} {interference_mean.title}", re.IGNORECASE)
 
 
 def test_a_model_that_stalls_a_job_beside_another_lets_it_continue_alone(tmp_path, cluster):
@@ -218,6 +229,10 @@ def test_job_policies_follow_the_present_speed(cluster):
         ("outage.csv", "time_s,Speed\n100,0\n200,0.5\n"),
         ("outage.csv", "time_s,speed (%)\n100,0\n200,50\n"),
         ("speed.csv", "time_s,percent\n100,0\n200,50\n"),
+        ("speed_percent.csv", "time_s,a\n100,0\n200,50\n"),
+        ("outage.csv", "time_s,speed factor\n100,0\n295,10\n"),
+        ("outage.csv", "time_s,a speed factor\n100,0\n295,10\n"),
+        ("speed factor.csv", "time_s,a\n100,0\n295,10\n"),
         ("outage.csv", "time_s,a speed\n100,0\n200,0.5\n"),
         ("outage.csv", "time,node,speed\n2026-01-01 00:00:00,a,1\n2026-01-01 00:01:40,a,0\n2026-01-01 00:03:20,a,.5\n"),
     ],
@@ -225,6 +240,20 @@ def test_job_policies_follow_the_present_speed(cluster):
 def test_each_form_of_table_is_read(tmp_path, name, text):
     (tmp_path / name).write_text(text)
     assert ends(evaluate([job("j", 0, 150)], tmp_path / name)) == {"j": 300}
+
+
+@pytest.mark.parametrize(
+    "name, text",
+    [
+        ("weather.csv", "time_s,speed\n0,1\n100,12\n"),
+        ("clocks.csv", "time_s,node,speed\n0,a,\n100,a,1500\n"),
+        ("speed.csv", "time_s,a\n0,0\n100,100\n"),
+    ],
+)
+def test_a_speed_that_may_be_no_factor_is_refused(tmp_path, name, text):
+    (tmp_path / name).write_text(text)
+    with pytest.raises(KschedError, match=rf"(?s){name}.*3.*is high for a factor.*'speed factor'"):
+        evaluate([job("j", 0, 150)], tmp_path / name)
 
 
 def test_another_speed_changes_nothing():
