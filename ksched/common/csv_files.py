@@ -436,12 +436,13 @@ def _wrong_cells(cells: Sequence[str], names: Sequence[str], numeric: Collection
     if len(cells) != len(names):
         return f"{len(cells)} fields, expected {len(names)}"
     for name, cell in zip(names, cells, strict=True):
-        if name in numeric and cell not in nulls and not _is_number(cell):
+        if name in numeric and cell not in nulls and not is_number(cell):
             return f"{name}: {cell!r:.40} is not a number"
     return ""
 
 
-def _is_number(cell: str) -> bool:
+def is_number(cell: str) -> bool:
+    """Return whether a text is a finite number."""
     try:
         return math.isfinite(float(cell))
     except ValueError:

@@ -65,12 +65,8 @@ class SchedulerCache:
             self.table.remove_pod(uid)
         self.table.add_pod(PodView(pod), node_name)
 
-    def confirm(self, pods: PodView | Sequence[PodView] = (), *, pod: PodView | None = None) -> None:
-        """Confirm the assumption of one ``pod`` or several ``pods``, whose views already show them as bound."""
-        if isinstance(pods, PodView):
-            pods = (pods,)
-        if pod is not None:
-            pods = (*pods, pod)
+    def confirm(self, pods: Sequence[PodView]) -> None:
+        """Confirm the assumption of pods whose views already show them as bound."""
         if self._assumed:
             for bound in pods:
                 self._assumed.pop(bound.uid, None)

@@ -39,10 +39,9 @@ def plan_search(
     data: Path | str | None,
     metrics: Iterable[Metric] = (),
     notify: Callable[[Message], None] | None = None,
-    purpose: Purpose = Purpose.SEARCH,
 ) -> Planner:
     """Choose the defaults, with the first replays that they need, and return the settled planner."""
-    planner = Planner(given, data=data, purpose=purpose, metrics=metrics, notify=notify)
+    planner = Planner(given, data=data, purpose=Purpose.SEARCH, metrics=metrics, notify=notify)
     planner.settle(run_in_scratch)
     return planner
 

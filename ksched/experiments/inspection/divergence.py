@@ -96,11 +96,6 @@ class Pair:
     policy_axes: tuple[str, ...]
 
 
-def first_divergence(run: RecordedRun, baseline: RecordedRun) -> Divergence | None:
-    """Explain the first decision that differs between two recorded runs; return None if all are equal."""
-    return _divergences([run], baseline)[0]
-
-
 def divergences(
     results: Path | str | ResultDirectory, baseline: Mapping[str, str] | None = None, *, jobs: int = 1
 ) -> list[dict[str, Any]]:

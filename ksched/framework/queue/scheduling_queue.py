@@ -595,10 +595,6 @@ class SchedulingQueue:
         """Return pods in the active queue, next first."""
         return [queued.pod for queued in self._pods_in(self._active.entries())]
 
-    def backing_off(self) -> list[PodView]:
-        """Return pods whose back-off has not run out, soonest first."""
-        return [queued.pod for queued in self._pods_in(self._backing_off())]
-
     def _backing_off(self) -> list[Entry]:
         entries = self._backoff.entries()
         if self._errors is not self._backoff and self._errors.size:

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
+from ksched.common.csv_files import is_number
 from ksched.common.times import parse_duration
-from ksched.report.data.results import SEED_AXIS, Results, Run, is_number
+from ksched.report.data.results import SEED_AXIS, Results, Run
 from ksched.units import SECOND
 
 _DECISION_KEYS = ("decision", "decision_per_node")

@@ -61,7 +61,6 @@ class Grid:
     """
 
     def __init__(self, results: Results, reference: Mapping[str, str]) -> None:
-        self.results = results
         axes = results.axes
         self.reference = reference
         self.tuned_runs = frozenset(results.plan.get("tuned_runs", ()))

@@ -13,7 +13,6 @@ Opening reads the small JSON files only; Parquet is read on demand, and only the
 
 from __future__ import annotations
 
-import math
 import re
 from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -822,14 +821,6 @@ def natural_key(text: str) -> tuple[int, float, str]:
         return (0, float(text), text)
     except ValueError:
         return (1, 0.0, text)
-
-
-def is_number(text: str) -> bool:
-    """Test whether a text is a finite number."""
-    try:
-        return math.isfinite(float(text))
-    except ValueError:
-        return False
 
 
 def _check_columns(wanted: Sequence[str], present: Sequence[str], where: str) -> None:

@@ -14,10 +14,9 @@ from typing import Any, NamedTuple
 
 import pandas as pd
 
-from ksched.common.csv_files import read_text
+from ksched.common.csv_files import is_number, read_text
 from ksched.errors import InputError
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.data.results import is_number
 from ksched.report.export.load_curves import FILES, KEYS, LAST_PERCENT, cells, curves, key, original
 
 PERCENTS = tuple(map(str, range(LAST_PERCENT + 1)))

@@ -53,7 +53,8 @@ class _Reader:
     """A recursive-descent parser over (text, is quoted) tokens."""
 
     def __init__(self, text: str, columns: Mapping[str, Any], of: str) -> None:
-        self._text, self._columns, self._of = text, columns, of
+        self._columns = columns
+        self._of = of
         self._tokens: list[tuple[str, bool]] = []
         self._at = self._depth = 0
         end = 0

@@ -116,14 +116,10 @@ def test_a_pod_confirmed_while_it_is_being_deleted_is_counted_as_such() -> None:
     assert cache.table.pods_matching(staying).total == 0
 
 
-@pytest.mark.parametrize("keyword", [None, "pod", "pods"])
-def test_confirm_takes_one_pod_or_several(keyword):
+def test_confirm_ends_the_assumption():
     cache = SchedulerCache()
     cache.add_node(make_node("a"))
     pod = PodView(bound("a"))
     cache.assume(pod, "a", None)
-    if keyword is None:
-        cache.confirm(pod)
-    else:
-        cache.confirm(**{keyword: pod if keyword == "pod" else [pod]})
+    cache.confirm([pod])
     assert not cache.is_assumed(pod.uid)

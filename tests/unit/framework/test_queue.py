@@ -43,8 +43,7 @@ def names(pods: list[PodView]) -> list[str]:
 
 
 def where(q: SchedulingQueue) -> dict[str, str]:
-    places = {"active": q.active(), "backoff": q.backing_off(), "unschedulable": q.unschedulable(), "gated": q.gated()}
-    return {pod.name: place for place, pods in places.items() for pod in pods}
+    return {queued.pod.name: place for place, queued in q.waiting()}
 
 
 def drain(q: SchedulingQueue) -> list[str]:
@@ -347,7 +346,7 @@ def test_an_update(sentence: str, plugins: list[str], may_help: bool, now: int, 
     fail(q, 0, *plugins)
     q.update(pod("p", labels={"new": "yes"}), now, may_help=may_help)
     assert where(q) == {"p": place}
-    every = [*q.active(), *q.backing_off(), *q.unschedulable()]
+    every = [queued.pod for _, queued in q.waiting()]
     assert [p.labels for p in every] == [{"new": "yes"}], "the pod is the new one"
 
 
