@@ -37,7 +37,7 @@ def interference_mean(run: RunTables) -> float:
     needs=(_NEED,),
 )
 def interference_p99(run: RunTables) -> float:
-    """99th percentile of the same slowdown. Requires ``run_time``."""
+    """99th percentile over pods of the time that they ran over their time alone. Requires ``run_time``."""
     return _slowdown(run, "p99")
 
 
@@ -50,7 +50,7 @@ def interference_p99(run: RunTables) -> float:
     needs=(_NEED,),
 )
 def run_time_factor(run: RunTables) -> float:
-    """Total run time over nominal run time, which reflects that slowdown and node speed. Requires ``run_time``."""
+    """Total run time over nominal run time, which reflects the run-time model and node speed. Requires ``run_time``."""
     rows = run.of_measured_jobs("run_times")
     return math.nan if rows is None or not rows["work_s"].sum() else float(rows["run_s"].sum() / rows["work_s"].sum())
 
