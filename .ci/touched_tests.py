@@ -102,6 +102,11 @@ ALSO_TESTED_IN = {
     "ksched/report/analysis/preferences.py": ["tests/unit/traces/test_preferences.py", *UNEARNED_WINS],
     "ksched/report/analysis/idling.py": PREMISES,
     "ksched/report/answer": EARNED_SENTENCES,
+    "ksched/report/charts": [
+        *(f"tests/unit/report/test_{name}.py" for name in ("costs", "page", "sections", "sweeps", "variants")),
+        "tests/e2e/test_first_page.py",
+    ],
+    "ksched/report/charts/answers.py": ["tests/e2e/test_savings.py"],
     "ksched/report/data/power.py": POWER_MODELS,
     "ksched/report/metrics/energy.py": POWER_MODELS,
     "ksched/report/own_report.py": OWN_FILES,
@@ -135,14 +140,18 @@ def changed(since: str | None) -> list[str]:
 
 
 def select(paths: Iterable[str]) -> list[str]:
-    """Return pytest's arguments for the changed files, without those that another argument includes."""
+    """Return pytest's arguments for the changed files, without those that another argument includes.
+
+    Unit tests come first, since they are the quickest to fail.
+    """
     found = {test for path in paths for test in _tests_of(Path(path))}
 
     def included(test: str) -> bool:
         file = Path(test.partition("::")[0])
         return bool({above.as_posix() for above in (file, *file.parents)} & (found - {test}))
 
-    return sorted(test for test in found if not included(test))
+    tests = sorted(test for test in found if not included(test))
+    return sorted(tests, key=lambda test: not test.startswith(tuple(MIRRORS.values())))
 
 
 def _tests_of(path: Path) -> Iterator[str]:

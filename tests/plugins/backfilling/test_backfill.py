@@ -115,6 +115,15 @@ def test_easy_starts_jobs_when_the_published_algorithm_does(tmp_path, seed, fact
     assert simulated(tmp_path, jobs, 1, factor) == easy(jobs)
 
 
+@pytest.mark.parametrize("nodes", [1, PROCESSORS])
+@pytest.mark.slow
+def test_easy_follows_the_published_algorithm_where_times_coincide(tmp_path, nodes):
+    rng = random.Random(nodes)
+    runs = [rng.choice([10, 20, 30]) for _ in range(100)]
+    jobs = [Job(5 * number, rng.choice([1, 1, 2, 2, 3, 6, 8]), run, 2 * run) for number, run in enumerate(runs)]
+    assert simulated(tmp_path, jobs, 1, 2, nodes=nodes, gangs=nodes > 1) == easy(jobs)
+
+
 @pytest.mark.slow
 def test_conservative_backfilling_starts_each_job_at_its_earliest_time(tmp_path):
     jobs = drawn(3)

@@ -166,6 +166,39 @@ def test_the_reservation_passes_over_a_job_that_never_fits(never_fits):
     assert list(bench.plan().changes) == [4]
 
 
+@pytest.mark.parametrize(("pods", "starts"), [(2, True), (3, False)])
+def test_among_equal_pods_a_gang_may_take_exactly_the_spare_places(pods, starts):
+    """At 10 s, the head needs 4 of the 6 places."""
+    bench = Bench([make_node(name, cpu=3) for name in "ab"], policies=[Backfill])
+    bench.submit(*job("running", [1] * 3, 10, "a"))
+    bench.submit(*job("head", [1] * 4, 5))
+    bench.submit(*job("long", [1] * pods, 99))
+    assert list(bench.plan().changes) == [2] * starts
+
+
+@pytest.mark.parametrize("first_end_s", [5, 10, 20])
+def test_a_kept_reservation_moves_when_an_end_is_overdue(first_end_s):
+    """The head needs all that two jobs hold. At 10 s, it expects to start at their last end, but not before 11 s."""
+    bench = Bench([make_node("n", cpu=3)], policies=[Backfill])
+    bench.submit(*job("a", [1], first_end_s, "n"), *job("b", [1], 10, "n"))
+    bench.submit(*job("head", [3], 5))
+    bench.submit(*job("long", [1], 99))
+    assert not bench.plan().changes
+    bench.wait(10)
+    gap_s = max(first_end_s - 10, 1)
+    bench.submit(*job("late", [1], gap_s + 1), *job("short", [1], gap_s))
+    assert list(bench.plan().changes) == [5]
+
+
+def test_an_elastic_job_grows_by_one_pod_beside_its_others():
+    bench = Bench([make_node(name, cpu=4) for name in "ab"])
+    running = job("j", [1] * 3, 10, "a", least=1)[0]
+    bench.submit(running, *job("j", [1] * 3, 10, least=1)[1:])
+    plan = bench.plan()
+    assert Places(plan).start(0, np.array([0, 1]))
+    assert sorted(plan.nodes(0)) == [0, 1]
+
+
 def places_for(sizes, **keys):
     bench = Bench([make_node(name, cpu=4) for name in "abc"])
     bench.submit(*job("j", sizes, 10, **keys))

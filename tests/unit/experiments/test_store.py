@@ -5,10 +5,12 @@ from __future__ import annotations
 import json
 import os
 import sys
+from contextlib import nullcontext
 
 import pyarrow as pa
 import pytest
 
+from ksched.common.result_directory.layout import SCHEMA_VERSION
 from ksched.errors import InputError
 from ksched.experiments.store import Claimed, ResultStore
 from ksched.runs.recording.columns import write_table
@@ -130,3 +132,33 @@ def test_parquet_bytes_ignore_chunks_and_metadata(tmp_path):
     write_table(tmp_path / "a", whole)
     write_table(tmp_path / "b", pieces)
     assert (tmp_path / "a").read_bytes() == (tmp_path / "b").read_bytes()
+
+
+@pytest.mark.parametrize("name", ["until.json", "tables/runs.parquet"])
+@pytest.mark.parametrize(("content", "is_torn"), [(b"", True), (b"\0\0", True), (b'{"cut', True), (b"notes", False)])
+def test_a_file_under_a_fixed_name_is_replaced_only_if_it_is_torn(tmp_path, name, content, is_torn):
+    store = ResultStore.create(
+        tmp_path, experiment="e", plan={"experiment": "e", "schema_version": SCHEMA_VERSION}, source=""
+    )
+    (tmp_path / name).parent.mkdir(exist_ok=True)
+    (tmp_path / name).write_bytes(content)
+    with nullcontext() if is_torn else pytest.raises(InputError):
+        store.check_owner("e")
+
+
+@pytest.mark.parametrize(
+    ("files", "is_free"),
+    [
+        (["inputs/a"], True),
+        (["runs/a"], False),
+        (["runs/a", "locks/.ksched"], True),
+        (["runs"], False),
+        (["other/a"], False),
+    ],
+)
+def test_a_directory_without_a_plan_may_hold_only_what_ksched_began(tmp_path, files, is_free):
+    for name in files:
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).touch()
+    with nullcontext() if is_free else pytest.raises(InputError, match="holds other files"):
+        ResultStore(tmp_path).check_owner("e")

@@ -42,6 +42,7 @@ def folded(events, machine=1):
     ("events", "attempts"),
     [
         ([(1, SUBMIT), (2, UPDATE), (3, SCHEDULE), (4, UPDATE), (5, FINISH)], [(1, 3, 5, "finish", 2)]),
+        ([(1, SUBMIT), (2, SCHEDULE), (5, UPDATE), (5, FINISH)], [(1, 2, 5, "finish", 1)]),
         ([(3, SCHEDULE)], [(3, 3, None, "running", 0)]),
         ([(1, UPDATE), (2, SUBMIT), (3, SCHEDULE)], [(2, 3, None, "running", 2)]),
         ([(1, SUBMIT), (1, SCHEDULE), (1, FINISH)], [(1, 1, 1, "finish", 1)]),
@@ -65,6 +66,12 @@ def test_each_loss_is_counted_once():
     """The counts are of invalid events, attempts that never ran, and those on dedicated machines."""
     assert folded([(1, SUBMIT), (2, KILL), (3, nan), (2 * AFTER, SUBMIT)]) == ([], [2, 1, 0])
     assert folded([(1, SCHEDULE), (2, KILL), (3, SUBMIT)], DEDICATED) == ([], [0, 1, 1])
+
+
+def test_a_task_that_never_ran_hides_no_other():
+    tasks = pd.DataFrame({"job": [1, 2], "kind": [SUBMIT, SCHEDULE]})
+    events = tasks.assign(index=0, time=BEGIN, machine=1, cpu=1, memory=1)
+    assert _all_attempts([events], Counter())["job"].tolist() == [2]
 
 
 def test_a_machine_that_returns_at_once_is_a_new_node():

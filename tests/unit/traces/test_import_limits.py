@@ -1,6 +1,7 @@
 """The rules of an import that have a threshold, on both sides of it."""
 
 import numpy as np
+import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
@@ -10,7 +11,8 @@ from ksched.traces import from_jobs
 from ksched.traces.formats import opendc
 from ksched.traces.jobs.first_rows import converted_readings
 from ksched.traces.jobs.node_list import Proposal, proposed_nodes
-from tests.unit.traces.job_tables import GIB, MIB, REFUSED, S, column, imported, noted, outcome, series
+from ksched.traces.jobs.shared_nodes import import_together
+from tests.unit.traces.job_tables import GIB, MIB, REFUSED, S, T, column, imported, noted, outcome, series
 
 
 def proposed(models=(None,), shared=None, **requests):
@@ -47,6 +49,29 @@ def test_a_proposal_names_only_a_single_model_and_keeps_a_shared_number():
     assert [proposed(models, gpu=1)["gpu_model"] for models in (["T4"], ["T4", "A10"])] == ["T4", None]
     shared = Proposal({"cpu": 2000.0, "memory": 1.0, "gpu": 0.0, "disk": 1.0}, None, 3)
     assert [proposed(shared=shared, cpu=[2000] * jobs)["count"] for jobs in (1, 5)] == [3, 5]
+
+
+def test_several_tables_share_the_largest_shape_and_the_largest_number():
+    busy = {"submit": [0] * 5, "run_s": 9, "cores": 2, "example.org/fpga": 1}
+    large = {"submit": [0], "run_s": 9, "cores": 1, "gpu": 2, "gpu_model": "T4"}
+    for trace in import_together([busy, large]):
+        (node,) = trace.nodes.to_pylist()
+        assert (node["count"], node["cpu_milli"], node["gpu_count"], node["gpu_model"]) == (2, 8000, 2, "T4")
+        assert node["extended"] == [{"name": "example.org/fpga", "qty": 4}]
+
+
+@pytest.mark.parametrize(
+    ("seconds", "warning"),
+    [((59, 60), None), ((61, 62), "begins at"), ((60, 61), None), ((-2, 0), None), ((-2, -1), "last changes")],
+)
+def test_dated_speeds_must_touch_the_time_of_the_jobs(seconds, warning):
+    """The job runs from 0 to 60 s."""
+    dates = [f"{pd.Timestamp(T + second, unit='s')}" for second in (0, *seconds)]
+    speeds = {"time": dates[1:], "node": "a", "speed": [2, 3]}
+    trace = imported({"submit": dates[:1], "cpu": 1}, {"name": ["a"], "cpu": 1}, signals=speeds)
+    assert [text for text in ("begins at", "last changes") if noted(trace, f"speed {text}")] == [warning] * bool(
+        warning
+    )
 
 
 @pytest.mark.parametrize(
@@ -135,6 +160,7 @@ def test_opendc_nodes_have_the_size_of_equal_tasks(tmp_path):
 
 def test_opendc_fragments_follow_each_other_from_the_submission(tmp_path):
     fragments = {"id": [1, 2, 2], "duration": [4000, 1000, 3000], "cpu_usage": [9, 500, 1000]}
+    assert opendc_trace(tmp_path, cpu_capacity=[0, 2000]).table("usage") is None
     assert opendc_trace(tmp_path, fragments).table("usage") is None
     assert series(opendc_trace(tmp_path, fragments, cpu_capacity=[0, 2000])) == {1: [(1, 250), (2, 500)]}
 

@@ -79,6 +79,23 @@ def test_a_selector_that_matches_no_node_is_the_reason(tmp_path):
     assert reasons == {"w0": "Rejected: node(s) didn't match Pod's node affinity/selector", "w1": None}
 
 
+def test_a_taint_is_the_reason_if_any_node_matches_the_selector(tmp_path):
+    on_v100 = {"gpu_count": 1, "gpu_milli": 1000, "gpu_models": ["V100"]}
+    taint = {"key": "reserved", "value": "yes", "effect": "NoSchedule"}
+    make_trace(tmp_path, [on_v100, {}], [{"gpu_count": 1, "gpu_model": "V100", "taints": [taint]}, {}])
+    reasons = dict(columns(run_one(tmp_path, TIMED), "jobs", "job", "reason"))
+    assert reasons == {"w0": "Rejected: node(s) had untolerated taint(s)", "w1": None}
+
+
+def test_unequal_pods_count_on_the_nodes_that_an_autoscaler_could_add(tmp_path):
+    make_trace(tmp_path, gang(1, 2), gangs=True)
+    groups = {"more": {"resources": {"cpu": 2, "memory": "8Gi"}, "max": 1}}
+    output = run_one(
+        tmp_path, TIMED, autoscaling={"groups": groups, "scaler": "cluster-autoscaler", "trace_nodes": True}
+    )
+    assert GANG not in dict(columns(output, "jobs", "job", "reason")).values()
+
+
 def test_a_job_waits_for_a_node_that_joins_later(tmp_path):
     make_trace(tmp_path, [TOO_LARGE], [{}, TOO_LARGE | {"t_add": 50 * S}])
     assert columns(run_one(tmp_path, TIMED), "jobs", "state", "t_start_us") == [("completed", 50 * S)]

@@ -1,0 +1,96 @@
+"""The defaults follow from the user's keys and from given facts, without any replay."""
+
+import pytest
+
+from ksched.experiments.study.defaults import resolve
+from ksched.experiments.study.facts import Fact, Purpose, Stops, Waits
+from ksched.experiments.study.loading import given_experiment
+from ksched.experiments.study.planner import Planner
+from ksched.question import FEW_WAITING
+from ksched.traces import from_jobs, write_trace
+from tests.unit.experiments.small import experiment_file
+
+WAIT = "job_wait_mean"
+JCT = "job_completion_mean"
+NODES = "nodes_in_use_mean"
+SCORE = {"default": "default", "mine": "MostAllocated"}
+ORDER = {"default": "default", "mine": "Fifo"}
+
+
+@pytest.fixture
+def study(tmp_path):
+    def resolved(policies, facts=(), limits=None, purpose=Purpose.VERDICT, **keys):
+        jobs = {"submit_s": [0, 1], "run_s": 10, "cores": 1} | ({"time_limit_s": limits} if limits else {})
+        write_trace(from_jobs(jobs, {"cores": [1, 1]}), tmp_path / "trace")
+        path = experiment_file(tmp_path, **{"defaults": None, "axes": {"policy": policies}} | keys)
+        return resolve(Planner(given_experiment(path), purpose=purpose)._request, dict(facts))
+
+    return resolved
+
+
+def chosen(study, key):
+    return next((choice.value for choice in study.experiment.choices if choice.key.endswith(key)), None)
+
+
+@pytest.mark.parametrize(
+    ("policies", "share", "moves", "changes_run_times", "metric"),
+    [
+        (SCORE, FEW_WAITING, 0, True, WAIT),
+        (SCORE, 0, 0, True, NODES),
+        (ORDER, 0, 0, False, WAIT),
+        (ORDER, 0, 1, False, NODES),
+        (ORDER, 0, 0, True, JCT),
+        (ORDER, 0, 1, True, NODES),
+        (ORDER, FEW_WAITING, 1, True, JCT),
+    ],
+)
+def test_the_metric_follows_from_what_the_first_replays_show(study, policies, share, moves, changes_run_times, metric):
+    facts = {Fact.WAITS: Waits(share, 0.5), Fact.STOPS: Stops(0, moves), Fact.RUN_TIMES: changes_run_times}
+    assert study(policies, facts).question.metric == metric
+
+
+@pytest.mark.parametrize(("policies", "is_about_overload"), [(SCORE, True), (ORDER, False)])
+def test_overloaded_nodes_are_the_topic_unless_the_policy_orders_jobs(study, policies, is_about_overload):
+    waits = Waits(0.5, 0.5, overload="unserved_cpu")
+    assert (study(policies, {Fact.WAITS: waits}).question.metric == "unserved_cpu") == is_about_overload
+
+
+@pytest.mark.parametrize(
+    ("policies", "keys", "rule", "has_overheads"),
+    [
+        (SCORE, {}, None, False),
+        (ORDER, {}, "resume", True),
+        (ORDER, {"on_preemption": "restart"}, None, False),
+        (SCORE, {"on_preemption": "resume"}, None, True),
+        (SCORE | {"rival": "Fifo"}, {"focus": ["mine"]}, None, True),
+        (SCORE, {"purpose": Purpose.SEARCH}, None, True),
+    ],
+)
+def test_overheads_are_set_wherever_a_job_may_resume(study, policies, keys, rule, has_overheads):
+    resolved = study(policies, **keys)
+    assert chosen(resolved, "on_preemption") == rule
+    assert (chosen(resolved, "job_overheads") is not None) == has_overheads
+
+
+@pytest.mark.parametrize(
+    ("policy", "limits", "source", "fills"),
+    [
+        ("Fifo", None, "run-time", False),
+        ("easy", None, "requested", False),
+        ("Fifo", [20, 30], "requested", False),
+        ("Fifo", [20, None], "requested", True),
+    ],
+)
+def test_estimates_are_the_time_limits_that_there_are(study, policy, limits, source, fills):
+    estimates = str(chosen(study({"default": "default", "mine": policy}, limits=limits), "estimates"))
+    assert source in estimates
+    assert ("longest" in estimates) == fills
+
+
+@pytest.mark.parametrize("defaults", [None, "auto"])
+def test_only_automatic_defaults_add_runs_and_leave_out_decisions(study, defaults):
+    resolved = study({"mine": "MostAllocated"}, defaults=defaults)
+    assert (resolved.baseline.label != "mine") == (defaults == "auto")
+    assert resolved.studied == ("mine",)
+    assert (chosen(resolved, "decisions") == "none") == (defaults == "auto")
+    assert chosen(resolved, "unfit_jobs") is None

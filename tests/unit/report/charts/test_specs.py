@@ -1,0 +1,94 @@
+"""Axes, tooltips and sizes of charts, read from their specifications."""
+
+import io
+import json
+
+import pandas as pd
+import pytest
+
+from ksched.report.charts import all_figures, by_policy, curves
+from ksched.report.charts.spec import Quantity, policy_lines, time_axis, tooltip
+from ksched.report.page.tables import policy_table
+from tests.unit.report.invented import invented
+
+WAIT = "job_wait_mean"
+BASE = [100, 110, 120, 130, 140, 150, 160, 170]
+BETTER = [50, 56, 59, 66, 71, 74, 83, 84]
+
+
+def data_of(figure):
+    return pd.read_csv(io.StringIO(figure.spec["data"]["values"]), keep_default_na=False)
+
+
+@pytest.mark.parametrize(
+    ("seconds", "unit"),
+    [(299, "seconds"), (300, "minutes"), (7199, "minutes"), (7200, "hours"), (172_799, "hours"), (172_800, "days")],
+)
+def test_a_time_axis_has_the_largest_unit_that_suits_it(seconds, unit):
+    assert time_axis(seconds).title == f"Time ({unit})"
+
+
+def test_a_title_has_its_unit_once():
+    titles = [
+        Quantity("x", *named).title for named in (("Load", "%"), ("Load", ""), ("Load", None), ("Busy nodes", "nodes"))
+    ]
+    assert titles == ["Load (%)", "Load", "Load", "Busy nodes"]
+    assert [row["title"] for row in tooltip("policy", lo="Minimum")] == ["Policy", "Minimum"]
+
+
+@pytest.mark.parametrize(("highest", "has_band"), [([1, 2], False), ([1, 3], True)])
+def test_lines_follow_their_options_and_name_only_a_band_that_exists(found_small, highest, has_band):
+    frame = pd.DataFrame({"policy": "default", "x": [0, 1], "y": [1, 2], "lo": [1, 2], "hi": highest})
+    options = {"x_options": {"title": "across"}, "y_options": {"title": "up"}}
+    _, line = policy_lines(found_small, frame, Quantity("x", "X"), Quantity("y", "Y"), **options)
+    assert [line["encoding"][axis]["title"] for axis in "xy"] == ["across", "up"]
+    assert ("Maximum" in [row["title"] for row in line["encoding"]["tooltip"]]) == has_band
+
+
+@pytest.mark.parametrize("panels", [["a", "a"], ["a", "b"]])
+def test_a_curve_over_time_shows_the_faults_up_to_its_end(found_small, panels):
+    frame = pd.DataFrame({"policy": "default", "x": [0.0, 600.0], "panel": panels, "quantity": "Pods", "unit": ""})
+    marks = pd.DataFrame({"begin_s": [120], "end_s": [900], "fault": ["crash"]})
+    (figure,) = curves.time_figures(found_small, "demo", frame.assign(value=1, lo=1, hi=1), "n", "N", marks=marks)
+    assert data_of(figure)["x"].tolist() == [0, 10]
+    assert ("facet" in figure.spec) == (panels[0] != panels[1])
+    assert '"begin": 2.0, "end": 10.0' in json.dumps(figure.spec)
+
+    lines = frame.assign(resource="cpu", imbalance=1, imbalance_lo=1, imbalance_hi=1)
+    figure = curves.progress(found_small, lines, "imbalance", True, marks)
+    assert data_of(figure)["x"].tolist() == [0, 10]
+    assert '"begin": 2.0, "end": 10.0' in json.dumps(figure.spec)
+
+
+@pytest.mark.slow
+def test_each_chart_of_a_run_of_minutes_has_that_unit_and_space_for_its_rows(found):
+    figures = {figure.name: figure for figure in all_figures(found)["demo"]}
+    timed = [text for text in (json.dumps(figure.spec) for figure in figures.values()) if "Time (" in text]
+    assert len(timed) > 2
+    assert not any("Time (seconds)" in text for text in timed)
+    for view in figures["seeds"].spec["concat"]:
+        assert view["height"] >= 20 * len(found.policies)
+
+
+def test_changes_have_a_row_for_each_policy_and_an_interval_where_one_was_tested():
+    values = {"default": BASE, "same": BASE, **{f"p{number}": BETTER for number in range(3)}}
+    comparison = invented({policy: {WAIT: seeds} for policy, seeds in values.items()})
+    (figure,) = by_policy.change(comparison, "demo")
+    points = data_of(figure).query("verdict != ''").set_index("policy")
+    assert points.loc["p0", "interval"] not in ("", "none")
+    assert points.loc["same", "interval"] == "none"
+    assert "unadjusted" in json.dumps(figure.spec)
+    assert figure.spec["spec"]["height"] >= 20 * len(points)
+    assert by_policy.change(invented({"default": {WAIT: BASE}, "same": {WAIT: BASE}}), "demo") == []
+
+
+@pytest.mark.parametrize(
+    ("workloads", "corner", "head"), [(["a"], "policy", "default"), (["a", "b"], "workload: policy", "a: default")]
+)
+def test_a_table_names_workloads_only_if_there_are_several(workloads, corner, head):
+    comparison = invented({name: {"default": {WAIT: BASE}, "mine": {WAIT: BETTER}} for name in workloads})
+    table = policy_table(comparison, [comparison.answer.column], workloads)
+    assert (table.corner, table.rows[0][0]) == (corner, head)
+    (cell,) = table.rows[1][1]
+    assert "8/0/0" in cell.verdict
+    assert f"95% CI: {cell.interval}" in cell.hint
