@@ -1,5 +1,8 @@
 """The defaults follow from the user's keys and from given facts, without any replay."""
 
+from pathlib import Path
+from tempfile import mkdtemp
+
 import pytest
 
 from ksched.experiments.study.defaults import resolve
@@ -21,8 +24,9 @@ ORDER = {"default": "default", "mine": "Fifo"}
 def study(tmp_path):
     def resolved(policies, facts=(), limits=None, purpose=Purpose.VERDICT, **keys):
         jobs = {"submit_s": [0, 1], "run_s": 10, "cores": 1} | ({"time_limit_s": limits} if limits else {})
-        write_trace(from_jobs(jobs, {"cores": [1, 1]}), tmp_path / "trace")
-        path = experiment_file(tmp_path, **{"defaults": None, "axes": {"policy": policies}} | keys)
+        folder = Path(mkdtemp(dir=tmp_path))
+        write_trace(from_jobs(jobs, {"cores": [1, 1]}), folder / "trace")
+        path = experiment_file(folder, **{"defaults": None, "axes": {"policy": policies}} | keys)
         return resolve(Planner(given_experiment(path), purpose=purpose)._request, dict(facts))
 
     return resolved
@@ -94,3 +98,28 @@ def test_only_automatic_defaults_add_runs_and_leave_out_decisions(study, default
     assert resolved.studied == ("mine",)
     assert (chosen(resolved, "decisions") == "none") == (defaults == "auto")
     assert chosen(resolved, "unfit_jobs") is None
+
+
+@pytest.mark.parametrize(
+    ("keys", "is_first_the_baseline"),
+    [
+        ({}, True),
+        ({"focus": ["MostAllocated"]}, False),
+        ({"focus": ["MostAllocated"], "baseline": {"policy": "MostAllocated"}}, True),
+    ],
+)
+def test_the_first_policy_is_the_baseline_unless_only_it_is_under_study(study, keys, is_first_the_baseline):
+    resolved = study(["MostAllocated", "Fifo"], defaults="auto", **keys)
+    assert (resolved.baseline.label == "MostAllocated") == is_first_the_baseline
+    assert ("compared with its rivals" in str(resolved.messages)) == ("baseline" in keys)
+    assert keys or resolved.experiment.focus == ("Fifo",)
+
+
+def test_a_search_adds_a_baseline_and_a_named_metric_stays(study):
+    assert study({"mine": "MostAllocated"}, purpose=Purpose.SEARCH).baseline.label != "mine"
+    assert chosen(study(SCORE, primary=[NODES]), "primary") is None
+
+
+def test_an_assumed_metric_is_left_to_the_report(study):
+    assert study(SCORE).experiment.asks == ()
+    assert study(SCORE, {Fact.WAITS: Waits(1, 1)}).experiment.asks == (WAIT,)

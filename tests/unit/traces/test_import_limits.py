@@ -58,6 +58,13 @@ def test_several_tables_share_the_largest_shape_and_the_largest_number():
         (node,) = trace.nodes.to_pylist()
         assert (node["count"], node["cpu_milli"], node["gpu_count"], node["gpu_model"]) == (2, 8000, 2, "T4")
         assert node["extended"] == [{"name": "example.org/fpga", "qty": 4}]
+    wide = {"submit": [0], "run_s": 9, "cores": 16}
+    assert [column(trace.nodes, "count") for trace in import_together([busy | {"example.org/fpga": 0}, wide])] == [
+        [1]
+    ] * 2
+    assert [
+        column(trace.nodes, "count") for trace in import_together([wide, wide], nodes={"cpu": [16], "count": 7})
+    ] == [[7]] * 2
 
 
 @pytest.mark.parametrize(
@@ -120,6 +127,10 @@ def test_one_request_of_any_resource_is_enough(header):
 
 
 GPUS = {"name": ["small", "large"], "cpu": 8, "gpu": 1, "gpu_memory_gib": [16, 32]}
+
+
+def test_gpu_memory_is_read_although_some_nodes_have_no_gpu():
+    assert column(imported({"cpu": 1, "gpu_memory_gib": [8]}, GPUS | {"gpu": [0, 1]}).pods, "gpu_milli") == [250]
 
 
 @pytest.mark.parametrize(("too_large", "is_refused"), [(1, False), (2, True)])

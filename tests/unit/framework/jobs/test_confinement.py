@@ -85,6 +85,25 @@ def test_a_pinned_start_waits_for_a_leaving_pod_and_otherwise_takes_another_node
     assert starts.limits() is None
 
 
+def test_a_move_is_hopeless_if_its_destination_stays_full_or_is_gone():
+    starts = Starts(([4], [0, 1]))
+    job = starts.jobs[0]
+    move = job.start._replace(renews_until=1)
+    leaving = starts.occupy(1, "n0")
+    starts.bench.planner.leave(leaving, leaving.template, 0)
+    assert starts.confinement.may_clear(job, move)
+    assert starts.confinement.confine(job, move, [job.template])
+    assert not starts.confinement.confine(job, move._replace(limits={"gone": 1}), [job.template])
+    starts.occupy(1, "n1")
+    assert not starts.confinement.may_clear(job, move)
+    assert starts.confinement.may_clear(job, job.start)
+
+
+def test_an_earlier_start_makes_a_later_plan_reserve():
+    starts = Starts(([1], None))
+    assert starts.confinement.reserves(starts.bench.plan())
+
+
 @pytest.mark.parametrize(("other_cpu", "node", "differs"), [(2, "n1", False), (2, "n0", True), (1, "n0", False)])
 def test_another_node_matters_only_if_pods_differ(other_cpu, node, differs):
     starts = Starts(([1], [0, 1]), ([other_cpu], None))
