@@ -2,8 +2,10 @@
 
 import pytest
 
+from ksched.common.power.options import EnergyOptions
 from ksched.tables import NodeView, PodView
 from ksched.tables.loaded_nodes import ExpectedNodes
+from ksched.tables.power import PowerModel
 from ksched.testing import make_node, make_pod, make_table
 
 PODS = [
@@ -41,3 +43,20 @@ def test_a_share_takes_the_device_that_the_selection_prefers(selection, free):
 def test_any_pod_but_a_daemon_puts_an_empty_node_in_use():
     nodes = NodeView(make_table([make_node("a")]))
     assert [ExpectedNodes(nodes, pod).in_use[0] for pod in (None, PodView(make_pod()))] == [False, True]
+
+
+@pytest.mark.parametrize(("overhead", "factor"), [(None, 1), (1.5, 1.5)])
+def test_a_pod_adds_the_power_of_its_share(overhead, factor):
+    model = PowerModel(EnergyOptions(overhead=overhead))
+    pod = make_pod("p", cpu=2, gpu_milli=400)
+    before, after = (model.watts(ExpectedNodes(NodeView(table_with(one)))) for one in (None, pod))
+    assert after > before
+    assert model.added_watts(PodView(pod), NodeView(table_with())) == pytest.approx(factor * (after - before))
+
+
+@pytest.mark.parametrize("switches_off", [False, True])
+def test_the_first_pod_pays_for_a_node_that_was_switched_off(switches_off):
+    model = PowerModel(EnergyOptions(switch_off_empty=switches_off))
+    nodes = NodeView(make_table([make_node("empty"), make_node("used")], [(make_pod("running"), "used")]))
+    idle_watts = model.watts(ExpectedNodes(nodes))[0]
+    assert model.added_watts(PodView(make_pod()), nodes).tolist() == pytest.approx([idle_watts * switches_off, 0])

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pandas as pd
 import pytest
 from typer.testing import CliRunner
 
@@ -220,3 +221,16 @@ def test_shards_without_nodes_that_list_them() -> None:
 def test_other_resources_of_slurm_are_named() -> None:
     trace = from_jobs(sacct("billing=2,cpu=2,gres/gpu:a100=1,gres/fpga=1,license/ansys=1,mem=1G,node=1"))
     assert Mentions("AllocTRES", "left out: billing, fpga, license/ansys") in trace.manifest.notes
+
+
+def test_shards_of_an_unknown_partition_are_those_of_the_most_divided_gpu() -> None:
+    nodes = sinfo(main="gpu:1,shard:4", other="gpu:1,shard:8")
+    for partition in ("elsewhere", None):
+        jobs = [*sacct("gres/shard=2"), *sacct("gres/shard=2", Partition=partition, JobID=9)]
+        assert column(from_jobs(jobs, nodes).pods, "gpu_milli") == [500, 250]
+
+
+def test_a_refusal_of_shards_names_the_job_that_requests_them(tmp_path: Path) -> None:
+    pd.DataFrame(sacct("cpu=2", "gres/shard=2")).to_csv(tmp_path / "jobs.csv", sep="|", index=False)
+    with pytest.raises(InputError, match=r"jobs\.csv:3"):
+        from_jobs(tmp_path / "jobs.csv", sinfo(main="gpu:2"))

@@ -4,12 +4,13 @@ import pytest
 
 from ksched.framework.jobs.basis import PATIENCE
 from ksched.framework.jobs.capacity import needs_other_filters
+from ksched.objects.wellknown import QUEUE_LABEL, TENANT_LABEL, USER_LABEL
 from ksched.sim import SECOND
 from ksched.tables import PodView
 from ksched_plugins.kubernetes.node_resources_fit import NodeResourcesFit
 from tests.unit.framework.build import filtering
 from tests.unit.framework.jobs.bench import Bench, Preemption
-from tests.unit.framework.jobs.scripted import nodes, pod
+from tests.unit.framework.jobs.scripted import gang, nodes, pod
 
 APART = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "a"}}}
 AVOIDS = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [APART]}}
@@ -37,6 +38,37 @@ def test_nodes_are_known_only_without_a_choice_and_without_other_rules(cpus, run
     bench = Bench(nodes(*cpus, gpus=1), NodeResourcesFit, *plugins)
     bench.submit(pod("running", on="n0", **running), pod("p"))
     assert bench.plan().knows_nodes == knows_nodes
+
+
+@pytest.mark.parametrize(("blocked", "starts"), [("n0", True), ("n1", False)])
+@pytest.mark.parametrize("cpus", [[1], [2, 1]])
+def test_the_filters_confirm_the_nodes_that_a_policy_names(cpus, blocked, starts):
+    bench = Bench(nodes(4, 4), NodeResourcesFit, filtering(lambda pod, nodes: nodes.names != blocked))
+    bench.submit(*gang("g", *cpus))
+    assert bench.plan().start(0, among=[0, len(cpus)]) == starts
+
+
+@pytest.mark.parametrize(("milli", "starts"), [(400, True), (500, True), (600, False)])
+def test_shares_need_room_on_single_devices(milli, starts):
+    """The two GPUs have 1,000 and 400 milli left."""
+    bench = Bench(nodes(8, gpus=2), NodeResourcesFit)
+    bench.submit(pod("running", on="n0", gpu_milli=600))
+    bench.submit(*gang("g", 1, 1, gpu_milli=milli))
+    assert bench.plan().start(1, among=[2]) == starts
+
+
+@pytest.mark.parametrize(
+    ("labels", "owner"),
+    [
+        ({USER_LABEL: "u"}, "u"),
+        ({USER_LABEL: "u", TENANT_LABEL: "t"}, "t"),
+        ({TENANT_LABEL: "t", QUEUE_LABEL: "q"}, "q"),
+    ],
+)
+def test_the_owner_is_the_queue_or_the_tenant_or_the_user(labels, owner):
+    bench = Bench(nodes(4))
+    bench.submit(pod("p", labels=labels))
+    assert list(bench.jobs().groups("owner")[0]) == [owner]
 
 
 def test_a_stopped_pod_counts_as_gone_for_a_limited_time():
