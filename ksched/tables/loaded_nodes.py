@@ -8,7 +8,6 @@ from typing import Literal
 import numpy as np
 
 from ksched.objects import PODS
-from ksched.objects.daemons import belongs_to_node
 from ksched.tables.arrays import BoolArray, FloatArray, Int32Array, Int64Array
 from ksched.tables.devices import LARGEST, TOTAL, WHOLE, DeviceState, device_state
 from ksched.tables.node_view import DeviceView, NodeView
@@ -102,8 +101,8 @@ class ExpectedNodes(LoadedNodes):
 
     @property
     def in_use(self) -> BoolArray:
-        pod = self._pod
-        return self._nodes.in_use | (pod is not None and (pod.is_current or not belongs_to_node(pod.pod)))
+        # A node-local score may not read a pod's owner. A DaemonSet's pod thus counts too, but has no choice of node.
+        return self._nodes.in_use | (self._pod is not None)
 
     def pods_matching(self, selector: PodSelector | Mapping[str, str]) -> Int32Array:
         pod = self._pod

@@ -215,3 +215,9 @@ def test_a_model_reads_the_speed_1_on_a_node_without_rows(model):
     energy = model('100 * nodes.signal("speed")')
     result = evaluate([job(0, 150)], [NODE, NODE | {"name": "b"}], energy, ["FirstFit"], signals=speeds)
     assert value(result, "energy") == pytest.approx((100 * 100 + 50 * 100 + 100 * 300) * WATT_SECOND)
+
+
+def test_power_aware_follows_a_model_that_reads_whether_a_node_is_in_use(model, cluster):
+    nodes = [NODE, NODE | {"name": "b"}]
+    result = evaluate([job(0, 100)] * 4, nodes, model("100 + 200 * nodes.in_use"), ["PowerAware"], cluster=cluster)
+    assert value(result, "energy") == pytest.approx((300 + 100) * 100 * WATT_SECOND)
