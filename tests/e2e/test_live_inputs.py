@@ -17,7 +17,7 @@ from tests.prometheus.server import backfill, prometheus
 from tests.services.commands import run_ksched
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("prometheus", "promtool")]
-GUIDE = Path(__file__).resolve().parents[2] / "docs/guides/real-cluster.md"
+DEPLOYED_POLICY = Path(__file__).resolve().parents[2] / "deploy/policy.py"
 PODS = "/api/v1/namespaces/shop/pods"
 HOUR_S = 3600
 
@@ -120,7 +120,7 @@ def place(session, replica, scheduler):
 def test_policies_choose_as_in_a_replay_and_outlast_prometheus(control_plane, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("KSCHED_CACHE", str(tmp_path / "cache"))
-    Path("free.py").write_text(re.search(r"# file: free.py\n(.*?)```", GUIDE.read_text("utf-8"), re.DOTALL)[1])
+    Path("free.py").write_bytes(DEPLOYED_POLICY.read_bytes())
     Path("calls.csv").write_text(CALLS)
     start = int(time.time()) // 300 * 300 - HOUR_S - cluster.BEGIN
     backfill(tmp_path / "store", all_scrapes(start))
