@@ -58,7 +58,7 @@ def _run_sample(folder: Path) -> None:
     """Run the experiment, and keep its results and metric values without paths of this machine."""
     results = folder / "results"
     shutil.rmtree(results, ignore_errors=True)
-    ksched.run_experiment(folder / "experiment.yaml", results, jobs=1, progress=False)
+    ksched.run_experiment(folder / "experiment.yaml", results, jobs=1, progress=False).raise_failures()
     ksched.compare(ksched.open_results(results)).per_run.to_csv(folder / "per_run.csv", index=False)
     for origin in results.rglob("origin.json"):
         origin.write_text(json.dumps({"experiment": "/moved/experiment.yaml", "data": None}) + "\n")

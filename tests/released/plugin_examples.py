@@ -76,6 +76,7 @@ def replayed(path):
         "Relieve": ("default", {"autoscaling": {"descheduler": {"interval": "2m", "strategies": {reference: None}}}}),
         "Roomy": (reference, _KARPENTER),
         "Shortest": (reference, _ESTIMATES),
+        "Sockets": ("PowerAware", {"energy": {"model": reference}}),
         "Worth": (reference, _KARPENTER),
         **dict.fromkeys(("FreeNow", "P95", "PastFits", "ReallyFree"), (reference, _MEASURED)),
     }.get(name, (reference, {}))

@@ -39,6 +39,10 @@ GRID = "0.15.0/grid"
 TABLES = "0.15.0/tables"
 OWN_CLUSTER = "0.16.0/own_cluster"
 TESTBED = "0.16.0/testbed"
+BACKLOG = "0.17.0/backlog"
+GANGS = "0.17.0/gangs"
+POWER_MODEL = "0.17.0/power_model"
+SPEED_SIGNAL = "0.17.0/speed_signal"
 TRACE_HASHES = {
     "columns": "d7fd0e837de50fa64967ce2bd7f29d401cde4603ad657e9f0e4902a39fab5c22",
     "speeds": "a3e30168836dedf6e68eaef073ad55399e536d3cc35be8ddb2118c898823df6c",
@@ -246,7 +250,10 @@ def test_explain_life_and_diff_simulate_a_consolidation_again(folder):
     assert_simulated_again(run_of(folder, "eager", 1), run_of(folder, "current", 1))
 
 
-@samples(COLUMNS, SPEEDS, MATRIX, SIGNALS, WORKFLOW, GRID, TABLES, OWN_CLUSTER, TESTBED)
+@samples(
+    *(COLUMNS, SPEEDS, MATRIX, SIGNALS, WORKFLOW, GRID, TABLES, OWN_CLUSTER, TESTBED),
+    *(BACKLOG, GANGS, POWER_MODEL, SPEED_SIGNAL),
+)
 def test_the_report_needs_only_the_stored_tables(folder, tmp_path):
     results = shutil.copytree(folder / "results", tmp_path / "results")
     command("report", results, "--no-figures")
@@ -331,3 +338,63 @@ def test_explain_life_and_diff_simulate_a_workload_on_own_nodes_again(folder, po
     own_nodes = pd.read_csv(folder / "nodes.csv")["name"]
     assert {row["node"] for row in run.rows("nodes")} == set(own_nodes)
     assert_simulated_again(run, run_of(folder, "default", 1))
+
+
+@pytest.mark.parametrize(
+    ("folder", "policy", "baseline"),
+    [
+        (BACKLOG, "best-fit", "default"),
+        (GANGS, "backfill", "fcfs"),
+        (POWER_MODEL, "power-aware", "default"),
+        (SPEED_SIGNAL, "default", "best-fit"),
+    ],
+    indirect=["folder"],
+)
+def test_explain_life_and_diff_simulate_backlogs_gangs_power_and_stalls_again(folder, policy, baseline):
+    assert_simulated_again(run_of(folder, policy, 1), run_of(folder, baseline, 1))
+
+
+def stored_jobs(folder, policy):
+    return ksched.open_results(folder / "results").table("jobs", policy=policy).set_index("job")
+
+
+@samples(BACKLOG)
+def test_an_attempt_that_was_only_counted_is_explained(folder):
+    """Three jobs run at once. The last arrives at 160 s, and fails again at each of five ends from 200 s on."""
+    run = run_of(folder, "default", 1)
+    pod = last_placement(run)["pod"]
+    assert [row["count"] for row in run.rows("decisions") if row["pod"] == pod] == [6, 1]
+    decision = ksched.explain_run(run.folder, pod, attempt=6).decision
+    assert not decision.node
+    assert decision.time_ns == 420 * 10**9
+
+
+@samples(BACKLOG)
+def test_a_rejected_job_is_stored_with_its_reason_and_without_pods(folder):
+    job = stored_jobs(folder, "default").loc["too-large"]
+    assert job["state"] == "never_started"
+    assert job["reason"].startswith("Rejected")
+    assert len(run_of(folder, "default", 1).rows("pods")) == 9
+
+
+@samples(GANGS)
+def test_stored_gangs_wait_as_their_job_policy_decided(folder):
+    """The gang ``wide`` needs all nodes from 100 to 150 s. Only backfilling lets ``short`` pass it."""
+    assert stored_jobs(folder, "fcfs")["wait_s"].to_dict() == {"first": 0, "wide": 99, "short": 148}
+    assert stored_jobs(folder, "backfill")["wait_s"].to_dict() == {"first": 0, "wide": 99, "short": 0}
+
+
+@samples(POWER_MODEL)
+def test_stored_watts_give_the_energy_without_their_model(folder, tmp_path):
+    """For an hour, both nodes draw 300 W, or one of them only 100 W."""
+    results = shutil.copytree(folder / "results", tmp_path / "results")
+    per_run = ksched.compare(ksched.open_results(results, run_code=False)).per_run
+    energy = per_run.query("metric == 'energy'").set_index("policy")["value"]
+    assert energy.to_dict() == pytest.approx({"default": 0.6, "power-aware": 0.4})
+
+
+@samples(SPEED_SIGNAL)
+def test_a_stored_job_follows_the_speed_of_its_node(folder):
+    """On the large node, it does 100 s of its work, stalls for 100 s, and does the other 50 s at half speed."""
+    assert stored_jobs(folder, "default").loc["a", "jct_s"] == 300
+    assert stored_jobs(folder, "best-fit").loc["a", "jct_s"] == 150

@@ -1,0 +1,8 @@
+name: backlog
+primary: [job_wait_mean]
+axes:
+  policy:
+    default: {}
+    best-fit: BestFit
+  seed: [1]
+trace: {path: trace}
