@@ -40,7 +40,7 @@ def test_a_share_takes_the_device_that_the_selection_prefers(selection, free):
     assert expected.devices.free[0, :2].tolist() == free
 
 
-def test_any_pod_but_a_daemon_puts_an_empty_node_in_use():
+def test_any_pod_puts_an_empty_node_in_use():
     nodes = NodeView(make_table([make_node("a")]))
     assert [ExpectedNodes(nodes, pod).in_use[0] for pod in (None, PodView(make_pod()))] == [False, True]
 
