@@ -1,5 +1,6 @@
 """Under job policies, the table loop gives the tables of the full model, and shows the policies the same."""
 
+import gc
 from random import Random
 from unittest.mock import patch
 
@@ -7,8 +8,10 @@ import pytest
 
 from ksched.framework import Framework
 from ksched.framework.jobs import filling, room
+from ksched.framework.jobs.store import Job
 from ksched.runs import drivers
 from ksched.runs.direct.loop.table_jobs import TableJobs
+from ksched.runs.simulation import Simulation
 
 from .paths import differences, run
 from .test_table_loop import LOOPED, draw_tables, plain_tables, plan_run
@@ -180,3 +183,21 @@ def test_first_fit_needs_neither_pods_nor_scheduling_cycles(plugin, tmp_path):
     assert output.path_reason == LOOPED
     assert (len(pods), pods["node"].null_count) == (1050, 0)
     assert chosen.call_count < 20 and built.call_count < 250
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("plain", ["", "table-loop"])
+def test_an_ended_job_is_freed_without_a_garbage_collection(plain, tmp_path, monkeypatch):
+    monkeypatch.setenv("KSCHED_PLAIN", plain)
+    tables = plain_tables()
+    tables["jobs"] = [{"job": f"job-{n}", "submit_s": n, "run_s": 3, "cpu_milli": 500} for n in range(100)]
+    kept = []
+    output = Simulation.output
+
+    def count_jobs(*arguments, **keywords):
+        kept.append(sum(type(obj) is Job for obj in gc.get_objects()))
+        return output(*arguments, **keywords)
+
+    monkeypatch.setattr(Simulation, "output", count_jobs)
+    run(plan_run(tmp_path, tables, {"plugins": ["Fifo"]}))
+    assert len(kept) == 1 and kept[0] < 10

@@ -426,6 +426,7 @@ class JobStore:
         self.changed.pop(job.row, None)
         self._unlist(job.row)
         del self.by_key[job.key]
+        job.row.job = None  # a run rarely collects reference cycles
 
     def _write(self, job: Job, now: int) -> None:
         """Bring a job's row up to date with its pods."""
