@@ -14,7 +14,7 @@ from ksched.cluster.cluster import Cluster
 from ksched.cluster.kubelet.execution.series import Stays
 from ksched.cluster.priorities import OBSERVE
 from ksched.common.signals import CARBON, PRICE, signals_of
-from ksched.features.energy.placements import NO_PODS, DeviceLog, Placements
+from ksched.features.energy.placements import PODS_SCHEMA, DeviceLog, Placements
 from ksched.features.energy.steps import NodeHistory, RunHistory, check_model, watts_table
 from ksched.framework.configure.own_models import OwnModel, model_hash
 from ksched.objects import Node
@@ -109,7 +109,7 @@ class EnergyFeature(RecordingFeature):
 
     def _try_model(self, log: _PowerLog) -> None:
         """Let a faulty model end the run at its start, where the names that it reads in vain are noted too."""
-        check_model(self._model, log.history(NO_PODS, 0))
+        check_model(self._model, log.history(PODS_SCHEMA.empty_table(), 0))
 
     def tables_of_pods(self, pods: pa.Table, end_ns: int) -> dict[str, pa.Table]:
         if self._log is None:

@@ -23,7 +23,7 @@ FOREVER_US = 2**55
 _COLUMNS = {CPU: "cpu_milli", MEMORY: "memory_b", EPHEMERAL_STORAGE: "disk_b"}
 _NUMBERS = ("t_scheduled_us", "t_end_us", "gpu_count", "gpu_milli", "is_daemon", *_COLUMNS.values())
 _TEXTS = ("pod", "node", "labels")
-NO_PODS = pa.schema(dict.fromkeys(_TEXTS, pa.string()) | dict.fromkeys(_NUMBERS, pa.int64())).empty_table()
+PODS_SCHEMA = pa.schema(dict.fromkeys(_TEXTS, pa.string()) | dict.fromkeys(_NUMBERS, pa.int64()))
 
 
 class _Holding(NamedTuple):

@@ -33,3 +33,9 @@ def test_pandas_can_still_be_imported():
 @pytest.mark.slow
 def test_arrow_takes_its_memory_from_the_system():
     assert python("print(pa.default_memory_pool().backend_name)") == "system\n"
+
+
+@pytest.mark.slow
+def test_the_features_are_imported_without_pandas():
+    code = "import sys, ksched.runs.feature as f; f.feature_classes(); print('pandas' in sys.modules)"
+    assert subprocess.check_output([sys.executable, "-c", code], text=True) == "False\n"

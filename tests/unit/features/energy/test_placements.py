@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pyarrow as pa
 import pytest
 
-from ksched.features.energy.placements import NO_PODS, DeviceLog, Placements
+from ksched.features.energy.placements import PODS_SCHEMA, DeviceLog, Placements
 from ksched.tables import PodView
 from ksched.testing import make_pod
 
@@ -14,7 +14,7 @@ def placements(*pods, log=None):
     """Describe pods on one node, each as (begin, end, GPUs, milli of all these)."""
     names = ("t_scheduled_us", "t_end_us", "gpu_count", "gpu_milli")
     rows = [{"pod": f"default/p{n}", "node": "a", **dict(zip(names, pod, strict=True))} for n, pod in enumerate(pods)]
-    return Placements(pa.Table.from_pylist(rows, NO_PODS.schema), ["a"], log or DeviceLog(None))
+    return Placements(pa.Table.from_pylist(rows, PODS_SCHEMA), ["a"], log or DeviceLog(None))
 
 
 @pytest.mark.parametrize(
