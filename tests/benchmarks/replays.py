@@ -256,7 +256,8 @@ def replay(name: str, source: Path, folder: Path) -> tuple[dict[str, float], pd.
             trace["replay"]["estimates"] = "run-time"
         if workload.horizon:
             trace["replay"]["horizon"] = workload.horizon
-        experiment = {"name": name, "axes": {"policy": {"policy": workload.policy}, "seed": [1]}, "trace": trace}
+        axes = {"policy": {"policy": workload.policy}, "seed": [1]}
+        experiment = {"name": name, "defaults": "fixed", "axes": axes, "trace": trace}
         if workload.cluster == RECORDED_SCALER:
             experiment["prices"] = str(Path(os.environ["KSCHED_DATA"], "replays/cloud-day/prices.csv").resolve())
         (folder / "experiment.yaml").write_text(yaml.safe_dump(experiment | {"cluster": workload.cluster}))
