@@ -10,6 +10,7 @@ import yaml
 
 from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
+from ksched.objects.machinery.base import forget_results
 from ksched.runs import drivers
 from ksched.runs.direct.loop import failures, table_jobs
 
@@ -359,3 +360,18 @@ def test_pods_that_exclude_each_other_stay_out_of_the_loop(tmp_path):
     output = run(spec)
     assert "rules about other pods" in output.path_reason
     assert list(differences(spec, output)) == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("policy", [{}, {"plugins": ["Fifo"]}], ids=["pods", "jobs"])
+def test_pods_keep_their_requests_when_caches_are_cleared(policy, tmp_path):
+    """A search or an environment alternates between traces, and each change clears the caches."""
+    spec = plan_run(tmp_path, plain_tables(cpu_milli=500), policy)
+    first = run(spec)
+    forget_results()
+    second = run(spec)
+    assert second.path_reason == LOOPED
+    # Each other job needs a whole node for ten seconds.
+    starts_s = [0, 1, 10, 11, 20, 21, 30, 31]
+    for output in (first, second):
+        assert output.tables["pods"]["t_scheduled_us"].to_pylist() == [start * 10**6 for start in starts_s]

@@ -22,7 +22,7 @@ from ksched.objects.apis.devices import ResourceClaimTemplate
 from ksched.objects.apis.scheduling import SYSTEM_CLASSES
 from ksched.objects.gpu import GPU_MILLI, GPU_RESOURCES, MODEL_LABEL
 from ksched.objects.node_labels import PARTITION_LABEL
-from ksched.objects.spec_templates import with_amounts
+from ksched.objects.spec_templates import template_of, with_amounts
 from ksched.traces.build import MAX_US
 from ksched.traces.replaying.amounts import AMOUNT_COLUMNS, Amounts
 from ksched.traces.replaying.gpu_claims import GPU_CLAIM, gpu_template
@@ -84,7 +84,7 @@ class Shapes:
         _, example, template, members = np.unique(keys, return_index=True, return_inverse=True, return_counts=True)
         self.template: Array = template
         self._template_rows: Array = first[example]
-        self._is_shared: Array = members > 1
+        self.is_shared: Array = members > 1
         """By template: whether it has several shapes."""
 
     def _template_codes(self, codes: Mapping[str, Array]) -> Iterator[Array]:
@@ -108,10 +108,12 @@ class Shapes:
         """
         key = shape, restart_policy, claims
         spec = self._specs.get(key)
-        if spec is None:
-            number = self.template.item(shape)
+        number = self.template.item(shape)
+        is_shared = self.is_shared.item(number)
+        # The link to its template is in a cache, which may have been cleared since.
+        if spec is None or (is_shared and template_of(spec) is None):
             spec = self._template(number, restart_policy, claims)
-            if self._is_shared.item(number):
+            if is_shared:
                 spec = with_amounts(spec, self._amounts.resources(shape, spec.containers[0].resources))
             if len(self._specs) >= _MAX_SPECS:
                 self._specs.clear()
@@ -129,7 +131,7 @@ class Shapes:
         own = self._amounts.requests.get(resource)
         if own is None:
             return requests
-        return np.where(self._is_shared[self.template] & (own > 0), own, requests)
+        return np.where(self.is_shared[self.template] & (own > 0), own, requests)
 
     def _template(self, number: int, restart_policy: str, claims: bool) -> PodSpec:
         key = number, restart_policy, claims

@@ -88,6 +88,8 @@ class TableJobs:
         used, firsts = np.unique(self._shapes.template[self.shape], return_index=True)
         self._template_of_shape = used.searchsorted(self._shapes.template)
         self._template = self._template_of_shape[self.shape]
+        self._is_shared = self._shapes.is_shared[used]
+        """By template: whether its pods differ in their amounts."""
         self._allowed = np.zeros((len(firsts), self._table.n), dtype=np.bool_)
         """By template and node: whether selectors and taints allow it."""
         self.templates = [self._read_template(number, job) for number, job in enumerate(plain.job[firsts].tolist())]
@@ -111,7 +113,7 @@ class TableJobs:
     def _read_template(self, number: int, job: int) -> Template:
         arrival = self._replay.part(slice(job, job + 1))[0]
         admitted = self._cluster.row_objects.admitted(arrival.objects[0], arrival)
-        has_shapes = admitted is not None and admitted.submitted.template is not None
+        has_shapes = self._is_shared.item(number)
         if admitted is None or (has_shapes and admitted.info.template is None):
             raise LeavesTableLoop("admission depends on more than the pods' templates")
         example = PodView(admitted.pod.replaced(spec=admitted.info.spec))
@@ -254,9 +256,8 @@ class TableJobs:
 
     def _new_infos(self, template: Template, shapes: IntArray) -> list[SpecInfo]:
         example = template.admitted.info
-        if template.admitted.submitted.template is None:  # their amounts are equal
+        if example.template is None:  # their amounts are equal
             return [example] * len(shapes)
-        assert example.template is not None
         requests = {name: self._shape_requests[name][shapes] for name in example.requests}
         amounts = zip(shapes.tolist(), *(column.tolist() for column in requests.values()), strict=True)
         infos: list[SpecInfo] = []
