@@ -81,6 +81,7 @@ ALSO_TESTED_IN = {
     "ksched/common/user_frames.py": ["tests/e2e/test_exit_status.py"],
     "ksched/common/worker_loop.py": ["tests/e2e/test_exit_status.py"],
     "ksched/common/power": POWER_MODELS,
+    "ksched/common/result_directory/named_code.py": ["tests/e2e/test_moved_results.py"],
     "ksched/common/signals.py": SPEEDS,
     "ksched/experiments/evaluation": ["tests/e2e/test_entry_points.py", "tests/e2e/test_other_inputs.py"],
     "ksched/experiments/file.py": ["tests/e2e/test_other_inputs.py"],

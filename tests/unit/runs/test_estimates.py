@@ -203,3 +203,9 @@ def test_without_estimates_shortest_first_uses_the_requested_times(policy):
     nodes = [{"name": "n", "cpu": 4, "mem_gb": 8}]
     result = ksched.evaluate({"p": policy}, jobs, nodes=nodes, jobs=1, progress=False)
     assert result.summary(["job_wait_mean"]).iloc[0, 0] == pytest.approx((0 + 29 + 8) / 3)
+
+
+@pytest.mark.parametrize(("missing", "estimates"), [({"missing": "longest"}, [20, 30, 30]), ({}, [20, 30, None])])
+def test_a_job_without_a_limit_gets_the_longest_only_on_request(missing, estimates) -> None:
+    made = ksched.traces.from_jobs({"submit_s": [0, 1, 2], "run_s": 5, "cores": 1, "time_limit_s": [20, 30, None]})
+    assert _estimated(made, {"source": "requested", **missing}) == estimates

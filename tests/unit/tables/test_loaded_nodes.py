@@ -1,8 +1,12 @@
 """A view with one more pod shows what the table shows after that pod has been added."""
 
+from contextlib import nullcontext
+from types import SimpleNamespace
+
 import pytest
 
 from ksched.common.power.options import EnergyOptions
+from ksched.errors import KschedError
 from ksched.tables import NodeView, PodView
 from ksched.tables.loaded_nodes import ExpectedNodes
 from ksched.tables.power import PowerModel
@@ -60,3 +64,12 @@ def test_the_first_pod_pays_for_a_node_that_was_switched_off(switches_off):
     nodes = NodeView(make_table([make_node("empty"), make_node("used")], [(make_pod("running"), "used")]))
     idle_watts = model.watts(ExpectedNodes(nodes))[0]
     assert model.added_watts(PodView(make_pod()), nodes).tolist() == pytest.approx([idle_watts * switches_off, 0])
+
+
+@pytest.mark.parametrize("watts", [[0, 1], [1, -1]])
+def test_a_model_may_give_zero_watts_but_no_less(watts):
+    model = PowerModel(EnergyOptions())
+    model._own = SimpleNamespace(class_name="Mine", watts=lambda nodes: watts)
+    nodes = ExpectedNodes(NodeView(make_table([make_node("a"), make_node("b")])))
+    with pytest.raises(KschedError, match="-1 for node b") if -1 in watts else nullcontext():
+        assert model.watts(nodes).tolist() == watts

@@ -1,17 +1,21 @@
 """The rules of an import that have a threshold, on both sides of it."""
 
+import json
+
 import numpy as np
 import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
+from ksched.common.warning_record import NO_JOB_FITS, NO_RUN_TIMES
 from ksched.errors import InputError
-from ksched.traces import from_jobs
+from ksched.traces import from_jobs, load_trace
 from ksched.traces.formats import opendc
 from ksched.traces.jobs.first_rows import converted_readings
 from ksched.traces.jobs.node_list import Proposal, proposed_nodes
 from ksched.traces.jobs.shared_nodes import import_together
+from ksched.traces.signals.reading import _MAX_UNSTATED_SPEED
 from tests.unit.traces.job_tables import GIB, MIB, REFUSED, S, T, column, imported, noted, outcome, series
 
 
@@ -199,3 +203,85 @@ def test_a_conversion_shows_each_field_by_its_kind(submit, pods, shown, label):
     }
     assert reading.columns[0].values[0] == "a"
     assert [one.meaning for one in reading.columns if one.header in ("cpu", "size")] == [label, "CPU"]
+
+
+def kinds_of(trace):
+    return {record.kind for record in trace.manifest.records}
+
+
+@pytest.mark.parametrize(
+    ("columns", "is_refused"),
+    [
+        ({}, False),
+        ({"time_limit_s": 60}, True),
+        ({"my_duration": [9, 8]}, True),
+        ({"my_memory": [9, 8]}, False),
+        ({"time_limit_s": 60, "pod": ["a", "b"]}, False),
+    ],
+    ids=str,
+)
+def test_jobs_need_run_times_only_if_the_table_suggests_that_they_end(columns, is_refused):
+    assert (NO_RUN_TIMES in kinds_of(from_jobs({"submit": [0, 1], "cpu": 1} | columns))) == is_refused
+
+
+@pytest.mark.parametrize("cores", [[2, 9], [9, 9]])
+def test_only_a_table_in_which_no_job_fits_says_so(cores):
+    assert (NO_JOB_FITS in kinds_of(imported({"cores": cores}, {"cores": [8]}))) == (min(cores) > 8)
+
+
+def test_gpus_that_the_nodes_lack_are_left_out_unless_these_have_other_resources():
+    jobs = {"cores": [1], "gpu": 1, "disk_gb": 1}
+    assert column(imported(jobs, {"cores": [8]}).pods, "gpu_count") == [0]
+    trace = imported(jobs, {"cores": [8], "example.org/fpga": 1})
+    assert (column(trace.pods, "gpu_count"), column(trace.pods, "disk_b")) == ([1], [None])
+    assert column(imported(jobs, {"cores": [8], "gpu": 2, "gpu_model": "T4"}).pods, "gpu_count") == [1]
+
+
+@pytest.mark.parametrize(
+    ("cells", "size"),
+    [(["1Gi", "1Gi"], GIB), (["64x48", "1Gi"], None), (["small", "large"], None), (["64", "64"], REFUSED)],
+)
+def test_only_sizes_with_a_unit_are_those_of_container_images(cells, size):
+    trace = outcome(imported, {"cores": 1, "image": ["app:1", "app:2"], "image_size": cells})
+    assert (trace if trace is REFUSED else trace.workloads.to_pylist()[0].get("image_b")) == size
+
+
+def with_speeds(changes, header="speed"):
+    """Import a job that runs from 0 to 60 s, with speeds as (node, second, value)."""
+    rows = [
+        {"time": str(pd.Timestamp(T + second, unit="s")), "node": node, header: value}
+        for node, second, value in changes
+    ]
+    jobs = {"submit": [str(pd.Timestamp(T, unit="s"))], "cpu": 1}
+    return imported(jobs, {"name": ["a", "b"], "cpu": 1}, signals=rows)
+
+
+@pytest.mark.parametrize(
+    ("changes", "warns"),
+    [
+        ([("a", -9, 2), ("b", -9, 3)], False),  # these are constants
+        ([("a", -9, 2), ("b", -9, 3), ("b", -5, 2)], True),
+        ([("a", -9, 2), ("b", -9, 3), ("b", 5, 2)], False),
+        ([("a", 5, 2), ("b", 99, 3)], False),
+    ],
+)
+def test_one_node_whose_speed_changes_in_time_is_enough(changes, warns):
+    assert ("missed-speeds" in kinds_of(with_speeds(changes))) == warns
+
+
+@pytest.mark.parametrize(
+    ("header", "highest", "is_refused"),
+    [("speed", _MAX_UNSTATED_SPEED, False), ("speed", _MAX_UNSTATED_SPEED + 1, True), ("speed factor", 1000, False)],
+)
+def test_one_high_speed_needs_a_header_that_calls_it_a_factor(header, highest, is_refused):
+    assert (outcome(with_speeds, [("a", 0, 1), ("a", 5, highest)], header) is REFUSED) == is_refused
+
+
+def test_batsim_needs_neither_a_limit_nor_a_number_of_hosts(tmp_path):
+    jobs = [
+        {"id": n, "subtime": 0, "res": n + 1, "profile": "p", "walltime": limit} for n, limit in enumerate((0, 9, 8))
+    ]
+    (tmp_path / "w.json").write_text(json.dumps({"jobs": jobs, "profiles": {"p": {"type": "delay", "delay": 9}}}))
+    trace = load_trace("batsim", data=tmp_path / "w.json")
+    assert column(trace.pods, "run_us", S) == [9, 9, 9, 8, 8, 8]
+    assert column(trace.nodes, "count") == [3]

@@ -1,15 +1,16 @@
 """A plan trusts its own counts only if each condition for that holds."""
 
+import numpy as np
 import pytest
 
 from ksched.framework.jobs.basis import PATIENCE
 from ksched.framework.jobs.capacity import needs_other_filters
-from ksched.objects.wellknown import QUEUE_LABEL, TENANT_LABEL, USER_LABEL
+from ksched.objects.wellknown import ESTIMATED_RUN, QUEUE_LABEL, TENANT_LABEL, USER_LABEL
 from ksched.sim import SECOND
 from ksched.tables import PodView
 from ksched_plugins.kubernetes.node_resources_fit import NodeResourcesFit
 from tests.unit.framework.build import filtering
-from tests.unit.framework.jobs.bench import Bench, Preemption
+from tests.unit.framework.jobs.bench import Bench, Preemption, policy
 from tests.unit.framework.jobs.scripted import gang, nodes, pod
 
 APART = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "a"}}}
@@ -131,3 +132,53 @@ def test_a_policy_is_woken_at_a_whole_microsecond_in_the_future(wanted_s, wake_n
     plan = bench.plan()
     plan.wake_at(wanted_s)
     assert plan.wake_ns == wake_ns
+
+
+@pytest.mark.parametrize(("ran_s", "work_s"), [(4, 6), (10, 10), (12, 10)])
+def test_a_stopped_job_has_its_remaining_work_unless_it_has_overrun(ran_s, work_s):
+    bench = Bench(nodes(4))
+    estimated = pod("p", annotations={ESTIMATED_RUN: "10"})
+    job = bench.submit(estimated)
+    bench.bind(job, job.template, "n0")
+    bench.wait(ran_s)
+    bench.end(job, interrupted=True)
+    bench.submit(estimated)
+    bench.plan()
+    assert job.row.work_s == work_s
+
+
+@pytest.mark.parametrize("rows", [[0, -1], [[0, 1]]])
+def test_an_array_that_lists_no_rows_is_refused(rows):
+    bench = Bench(nodes(4))
+    bench.submit(pod("a"), pod("b"))
+    with pytest.raises(ValueError, match="expected rows"):
+        bench.plan().fill(np.array(rows, dtype=np.intp))
+
+
+@pytest.mark.parametrize(
+    ("cpus", "least", "reason"),
+    [([2, 2], 2, "waiting for free"), ([2, 3], 2, "even in an empty cluster"), ([2], 2, "1 of the 2 pods")],
+)
+def test_a_job_that_exactly_fits_the_empty_cluster_only_waits_for_its_turn(cpus, least, reason):
+    bench = Bench(nodes(4))
+    job = bench.submit(*gang("g", *cpus, least=least))
+    bench.plan()
+    assert bench.planner.reason_to_wait(0, job.shapes, job.min_size)[1].startswith(reason)
+
+
+def test_a_hold_is_reported_once_and_so_is_its_end_but_a_running_job_is_not():
+    bench = Bench(nodes(4))
+    bench.submit(pod("running", on="n0"))
+    job = bench.submit(pod("held"))
+    for is_held, reports in ((True, [(1, 1)]), (True, []), (False, [(1, 0)]), (False, [])):
+        plan = bench.plan()
+        if is_held:
+            plan.hold(1, "not yet")
+        assert bench.planner.newly_waiting(plan) == reports
+        job.row.reported = int(is_held)
+        bench.store.columns.update(job.row)
+
+
+def test_one_policy_of_several_is_enough_to_log_completed_jobs():
+    policies = [policy("Admit", job_stage="admit"), policy("Learn", reads_completed_jobs=True)]
+    assert Bench(nodes(4), policies=policies).store.completions is not None

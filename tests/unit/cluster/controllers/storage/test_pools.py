@@ -94,3 +94,13 @@ def test_capacity_is_unused_unless_the_driver_reports_it():
     add_pods(world, 5, "60Gi")
     assert len(placed(world.until(60), 5)) == 5
     assert free_gib(world) == [100, 100]
+
+
+@pytest.mark.parametrize(
+    ("size", "more", "free"),
+    [("100Gi", {}, 0), ("50Gi", {"maximumVolumeSize": "50Gi"}, 50), ("51Gi", {"maximumVolumeSize": "50Gi"}, 100)],
+)
+def test_a_volume_may_be_as_large_as_the_smaller_limit(size, more, free):
+    world = world_of(IMMEDIATE, **more)
+    add_pods(world, 1, size, "i")
+    assert free_gib(world.until(60)) == [free, 100]
