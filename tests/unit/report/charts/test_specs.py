@@ -8,6 +8,8 @@ import pytest
 
 from ksched.report.charts import all_figures, by_policy, curves
 from ksched.report.charts.spec import Quantity, policy_lines, time_axis, tooltip
+from ksched.report.charts.sweep import _x_encoding
+from ksched.report.page.sections.fairness import shares_figure
 from ksched.report.page.tables import policy_table
 from tests.unit.report.invented import invented
 
@@ -92,3 +94,19 @@ def test_a_table_names_workloads_only_if_there_are_several(workloads, corner, he
     (cell,) = table.rows[1][1]
     assert "8/0/0" in cell.verdict
     assert f"95% CI: {cell.interval}" in cell.hint
+
+
+@pytest.mark.parametrize(("metric", "unit"), [("imbalance_mean.cpu", "(pp)"), (WAIT, "(%)")])
+def test_a_percentage_changes_by_points(metric, unit):
+    (figure,) = by_policy.change(invented({"default": {metric: BETTER}, "mine": {metric: [*BETTER[1:], 90]}}), "demo")
+    assert data_of(figure)["panel"][0].endswith(unit)
+
+
+def test_shares_have_the_unit_of_their_last_time():
+    shares = pd.DataFrame({"policy": "p", "time_s": [0, 600], "owner": "ann", "share": 1})
+    assert data_of(shares_figure(shares, "user"))["time"].tolist() == [0, 10]
+
+
+def test_swept_values_are_shown_with_the_digits_of_the_longest():
+    _, swept = _x_encoding("weight", "", [1, 1.25])
+    assert swept.texts(pd.DataFrame({"x": [1.25]})) == ["1.25"]
