@@ -89,6 +89,25 @@ def test_running_pods_have_their_remaining_time_on_their_nodes():
     assert policy.left_s == [40, 190]
 
 
+@pytest.mark.parametrize(("now_s", "left_s"), [(10, [55, 194]), (20, [45, 184])])
+def test_the_remaining_time_includes_the_seconds_that_a_model_adds(now_s, left_s):
+    """The pods end at 15 + 50 s and at 4 + 200 s."""
+    policy = Watcher()
+    jobs = {"submit": [0, 0, now_s], "run": 100, "cpu": [2, 2, 1]}
+    evaluate(
+        policy,
+        jobs,
+        {"name": ["fast", "slow"], "cpu": 3, "speed": [2, 0.5]},
+        run_time={"model": f"{__name__}:Transfer"},
+    )
+    assert policy.left_s == left_s
+
+
+def test_the_run_times_of_a_late_job_count_from_its_start():
+    table = evaluate("default", {"submit": [0, 30], "run": 20, "cpu": 1}, [{"cpu": 1, "speed": 2}]).table("run_times")
+    assert table[["run_s", "work_s"]].to_numpy().tolist() == [[10, 20]] * 2
+
+
 def test_a_delayed_job_meets_its_deadline_on_a_slow_node():
     """The intensity falls all day, so the job starts as late as it may: 2 hours before its deadline."""
     policy = {"plugins": ["CarbonDelay"], "args": {"CarbonDelay": {"intensity": list(range(24, 0, -1))}}}

@@ -21,15 +21,20 @@ ORDER = {"default": "default", "mine": "Fifo"}
 
 
 @pytest.fixture
-def study(tmp_path):
-    def resolved(policies, facts=(), limits=None, purpose=Purpose.VERDICT, **keys):
+def request_of(tmp_path):
+    def read(policies, limits=None, purpose=Purpose.VERDICT, **keys):
         jobs = {"submit_s": [0, 1], "run_s": 10, "cores": 1} | ({"time_limit_s": limits} if limits else {})
         folder = Path(mkdtemp(dir=tmp_path))
         write_trace(from_jobs(jobs, {"cores": [1, 1]}), folder / "trace")
         path = experiment_file(folder, **{"defaults": None, "axes": {"policy": policies}} | keys)
-        return resolve(Planner(given_experiment(path), purpose=purpose)._request, dict(facts))
+        return Planner(given_experiment(path), purpose=purpose)._request
 
-    return resolved
+    return read
+
+
+@pytest.fixture
+def study(request_of):
+    return lambda policies, facts=(), **keys: resolve(request_of(policies, **keys), dict(facts))
 
 
 def chosen(study, key):
@@ -123,3 +128,31 @@ def test_a_search_adds_a_baseline_and_a_named_metric_stays(study):
 def test_an_assumed_metric_is_left_to_the_report(study):
     assert study(SCORE).experiment.asks == ()
     assert study(SCORE, {Fact.WAITS: Waits(1, 1)}).experiment.asks == (WAIT,)
+
+
+@pytest.mark.parametrize(
+    ("keys", "is_one_replay"),
+    [
+        ({}, True),
+        ({"defaults": "auto"}, False),
+        ({"purpose": Purpose.NODE_AGENT}, False),
+        ({"defaults": "auto", "axes": {"policy": SCORE, "seed": [7]}}, True),
+    ],
+)
+def test_replicates_are_added_only_for_automatic_defaults_and_agents(request_of, keys, is_one_replay):
+    assert request_of(SCORE, **keys).is_one_replay == is_one_replay
+
+
+def test_one_policy_of_several_is_enough_to_order_jobs(request_of):
+    assert not request_of(SCORE).orders_jobs
+    assert request_of(SCORE | {"queue": "Fifo"}).orders_jobs
+
+
+@pytest.mark.parametrize("keys", [{"defaults": "auto"}, {"purpose": Purpose.SEARCH}])
+def test_a_single_policy_that_is_named_as_the_baseline_is_not_under_study(request_of, keys):
+    assert not request_of({"mine": "Fifo"}, baseline={"policy": "mine"}, **keys).studied
+
+
+@pytest.mark.parametrize(("run_time", "metric"), [({"gangs": "lockstep"}, JCT), ({"overload": True}, WAIT)])
+def test_a_model_of_run_times_makes_them_the_topic(study, run_time, metric):
+    assert study(SCORE, {Fact.WAITS: Waits(1, 1)}, run_time=run_time).question.metric == metric
