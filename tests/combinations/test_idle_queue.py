@@ -32,7 +32,7 @@ def intermittent(seed):
     return scenario
 
 
-@pytest.mark.parametrize("seeds", [(0, 1, 2, 3, 53), pytest.param(range(4, 200), marks=pytest.mark.release)], ids=str)
+@pytest.mark.parametrize("seeds", [(0, 1, 16, 53), pytest.param(range(2, 200), marks=pytest.mark.release)], ids=str)
 @pytest.mark.slow
 def test_pods_that_bypass_the_queue_give_the_tables_of_the_full_model(seeds, seed_limit):
     for seed in seeds[:seed_limit]:

@@ -281,6 +281,7 @@ class JobStore:
                 job.unfinished |= {job.pods[uid].index}
             job.most_pods = max(job.most_pods, len(job.pods) - len(job.workers))
         self._succeeded.discard(uid)
+        self.dirty.pop(job, None)  # it is added again, so that the log has the order of the ends
 
     def require_labels(self, job: Job, by_pod: Mapping[str, Labels], now: int) -> None:
         """Set the node labels that some pods of a job need, by uid, and update its shapes at once."""
