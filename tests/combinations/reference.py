@@ -335,7 +335,8 @@ def _workflow_spans(run: Observed) -> list[tuple[float, float]]:
 
     def end_s(job):
         begin = max([job.submit, *(end_s(jobs[name]) + job.think for name in job.after)])
-        return begin + max(seconds or 0 for seconds in job.run_times) / _top_speed(run, job.name)
+        speed = _top_speed(run, job.name) * max(run.scenario.speed_steps, default=1)
+        return begin + max(seconds or 0 for seconds in job.run_times) / speed
 
     return [(job.submit * US, end_s(job) * US) for job in run.submitted]
 

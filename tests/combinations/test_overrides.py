@@ -35,8 +35,9 @@ def test_set_plans_the_same_runs_as_a_file(seed, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     path = draw_scenario(seed).write(tmp_path)
     keys = yaml.safe_load(path.read_text())
-    # --set makes paths absolute, and that of a run-time model is part of a run's ID.
-    path.write_text(path.read_text().replace("transfer.py:", f"{Path.cwd() / 'transfer.py'}:"))
+    # --set makes paths absolute, and those of models are part of a run's ID.
+    for model in ("transfer.py", "power.py"):
+        path.write_text(path.read_text().replace(f"{model}:", f"{Path.cwd() / model}:"))
     expected = planned_runs(path)
 
     path.write_text("name: replaced\n")
