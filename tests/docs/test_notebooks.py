@@ -22,7 +22,7 @@ def execute(path: Path, folder: Path) -> Any:
     notebook = nbformat.read(path, as_version=4)
     resources = {"metadata": {"path": str(folder)}}
     nbclient.NotebookClient(
-        notebook, timeout=120, record_timing=False, kernel_name="python3", resources=resources
+        notebook, timeout=120, record_timing=False, coalesce_streams=True, kernel_name="python3", resources=resources
     ).execute()
     return notebook
 
