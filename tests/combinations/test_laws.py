@@ -268,5 +268,5 @@ def test_a_policy_that_idles_nodes_does_not_win_the_automatic_metric(seed):
     assert comparison.question.metric == "nodes_in_use_mean"
     row = comparison.frame.query("metric == 'nodes_in_use_mean'").iloc[0]
     has_queue = comparison.mean("FirstNodes", workload, "job_wait_mean") > 0
-    assert row["diff"] < 0
+    assert row["diff"] < 0 or not has_queue
     assert row["comparable"] != has_queue

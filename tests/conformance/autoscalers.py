@@ -193,6 +193,7 @@ def replayed(run, policy, seed, stored=None, delay=None):
             {"replayed": policy},
             stored or history(run),
             seed=seed,
+            defaults="fixed",  # an evicted job waits for its controller, as the real ones did
             kubernetes="1.34",
             prices=PRICES,
             autoscaling=karpenter(run, delay) if run.startswith("karpenter") else cluster_autoscaler(run),

@@ -62,7 +62,7 @@ def run(policy, jobs=JOBS, replay=None, **keys):
     experiment = {
         "name": "external",
         "axes": {"policy": {"default": {}, "external": policy}},
-        "trace": {"path": trace, "replay": replay or {"mode": "timestamp", "expand": "pods"}},
+        "trace": {"path": trace, "replay": replay or {"mode": "timestamp", "expand": "pods", "unfit_jobs": "wait"}},
         **keys,
     }
     return ksched.run_experiment(experiment, "out", jobs=1, progress=False)
