@@ -36,7 +36,7 @@ _DTYPES: dict[str, np.dtype[Any]] = {"q": np.dtype(np.int64), "d": np.dtype(np.f
 
 def micros(seconds: float) -> float:
     """Convert to whole microseconds, rounded up. A job must not outlast what was booked for it."""
-    return ceil(seconds * 1e6 - 0.01) if seconds < inf else inf
+    return ceil(round(seconds * SECOND) / 1000) if seconds < inf else inf
 
 
 def _text_column(position: int) -> property:

@@ -17,6 +17,7 @@ from ksched.framework.jobs.capacity import (
     tightest_nodes,
 )
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray
+from ksched.units import SECOND
 
 US = 1e6
 """A second, which is also how much longer a job that has overrun its estimate is expected to run."""
@@ -24,7 +25,7 @@ US = 1e6
 
 def rounded_up(seconds: float | FloatArray) -> FloatArray:
     """Do :func:`~ksched.framework.jobs.columns.micros` for arrays."""
-    return np.asarray(np.ceil(np.multiply(seconds, US) - 0.01))
+    return np.asarray(np.ceil(np.rint(np.multiply(seconds, SECOND)) / 1000))
 
 
 class Places:

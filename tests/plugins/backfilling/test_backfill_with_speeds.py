@@ -10,8 +10,10 @@ import pandas as pd
 import pytest
 
 import ksched
+from ksched.framework.jobs.columns import micros
 from ksched_plugins.backfilling.bookings import Bookings
 from ksched_plugins.backfilling.easy import Easy
+from ksched_plugins.backfilling.places import rounded_up
 
 pytestmark = pytest.mark.slow
 
@@ -164,3 +166,8 @@ def test_with_exact_estimates_no_job_starts_after_its_first_reservation(reservat
     starts = dict(zip(table["job"], table["t_start_us"], strict=True))
     assert len(promised) > 5
     assert {job: starts[job] - start for job, start in promised.items() if starts[job] > start} == {}
+
+
+@pytest.mark.parametrize(("seconds", "expected_us"), [(1.000000001, 1_000_001), (1, 10**6), (0.1 + 0.2, 300_000)])
+def test_a_booking_covers_the_last_nanosecond_of_a_job(seconds, expected_us):
+    assert micros(seconds) == rounded_up(seconds) == expected_us
