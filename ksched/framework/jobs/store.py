@@ -427,6 +427,7 @@ class JobStore:
         self.changed.pop(job.row, None)
         self._unlist(job.row)
         del self.by_key[job.key]
+        assert isinstance(job.row, PodsRow)
         job.row.job = None  # a run rarely collects reference cycles
 
     def _write(self, job: Job, now: int) -> None:
