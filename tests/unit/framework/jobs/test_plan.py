@@ -304,3 +304,15 @@ def test_a_row_that_an_order_repeats_starts_once(preempt):
         return plan.fill([0, 0, 1], preempt=preempt, count=2)
 
     assert Scripted(nodes(4)).ask(fill, pod("a", cpu=1), pod("b", cpu=1)) == [0, 1]
+
+
+@pytest.mark.parametrize("head_of_line", [False, True])
+@pytest.mark.parametrize("held", [0, 1, 2])
+def test_a_held_job_blocks_no_queue(held, head_of_line):
+    def hold_and_fill(plan, jobs):
+        plan.hold(held, "not yet")
+        return plan.fill(np.arange(3), head_of_line=head_of_line), plan.blocked
+
+    started, blocked = Scripted(nodes(8)).ask(hold_and_fill, pod("a"), pod("b"), pod("c"))
+    assert started == [row for row in range(3) if row != held]
+    assert blocked is None
