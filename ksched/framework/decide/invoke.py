@@ -12,7 +12,7 @@ import numpy.typing as npt
 from ksched.errors import PluginError
 from ksched.framework.decide.masked_scores import marked, masked_points
 from ksched.framework.diagnostics.mistakes import line_of, wrong_answer
-from ksched.framework.diagnostics.plugin_watch import final_score_method, observe_scores
+from ksched.framework.diagnostics.plugin_watch import ScoreRange, final_score_method, observe_scores
 from ksched.framework.normalizers import MAX_NODE_SCORE, BestOnlyNormalizer
 from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import NodeView
@@ -56,20 +56,25 @@ ignoring_division_by_zero = _IgnoreDivision()
 _ROUNDING_ERROR = 1e-9
 
 
-def raw_scores(plugin: PluginRecord, scores: Any, n: int, method: str = "score") -> Raw:
-    """Validate a Score or NormalizeScore result and return it as int64[n] or float64[n]."""
+def raw_scores(
+    plugin: PluginRecord, scores: Any, n: int, method: str = "score", earlier: ScoreRange | None = None
+) -> Raw:
+    """Validate a Score or NormalizeScore result and return it as int64[n] or float64[n].
+
+    ``earlier`` is the range of the other calls whose scores compete with these.
+    """
     if not isinstance(scores, np.ndarray) or scores.shape != (n,) or scores.dtype.kind not in "iuf":
         expected = f"int64[{n}] or float64[{n}]"
         raise wrong_answer(plugin, method, scores, expected, "return one number per row of the nodes given")
     if hasattr(scores, "mask"):
-        return _unmasked(plugin, scores, method)
-    observe_scores(plugin, method, scores)
+        return _unmasked(plugin, scores, method, earlier)
+    observe_scores(plugin, method, scores, earlier)
     return scores.astype(np.float64 if scores.dtype.kind == "f" else np.int64, copy=False)
 
 
-def _unmasked(plugin: PluginRecord, scores: Any, method: str) -> Raw:
+def _unmasked(plugin: PluginRecord, scores: Any, method: str, earlier: ScoreRange | None) -> Raw:
     """Convert a masked array to a plain one. The mask of scores that are still to be normalised can be restored."""
-    observe_scores(plugin, method, scores.compressed())
+    observe_scores(plugin, method, scores.compressed(), earlier)
     if method != "score" or final_score_method(plugin) == "score":
         return masked_points(scores)
     plugin.masking_methods.add(method)

@@ -27,9 +27,9 @@ _OTHER_DECISIONS = ("plan_jobs", "place", "generate_placements", "post_filter", 
 
 
 class ScoreRange:
-    """The range of the scores that one method has returned.
+    """The range of the scores that one method has returned for equal pods.
 
-    It spans all calls, because the cache may ask for one node at a time.
+    It may span several calls, because the cache may ask for one node at a time.
     """
 
     def __init__(self) -> None:
@@ -55,9 +55,14 @@ class ScoreRange:
         """Whether no score is above 1."""
         return self._highest <= 1
 
+    @property
+    def loses_differences(self) -> bool:
+        """Whether the scores differ, but only until they are cut to whole numbers."""
+        return self._has_fractions and not self.is_wide and not math.isclose(self._lowest, self._highest)
+
     def mistake(self, cls: type, method: str) -> str | None:
-        """Describe scores whose differences are lost when they are cut to whole numbers."""
-        if self.is_wide or not self._has_fractions or math.isclose(self._lowest, self._highest):
+        """Describe scores that lose their differences."""
+        if not self.loses_differences:
             return None
         place = line_of(cls, method)
         if self.is_share:
@@ -74,7 +79,10 @@ class PluginWatch:
     def __init__(self, plugins: Iterable[PluginRecord]) -> None:
         self._plugins: dict[str, PluginRecord] = {}
         self.narrow_scores: dict[tuple[str, str], ScoreRange] = {}
-        """By plugin and method. A range is dropped once it is wide, so a correct plugin costs one lookup per call."""
+        """By plugin and method, a range that loses its differences, or else an empty one.
+
+        A wide range removes the entry, so a correct plugin costs one lookup per call.
+        """
         self.nan_ranks: dict[str, str] = {}
         """The warning for each plugin that has ranked a job or pod as NaN."""
         self.held_gangs: dict[str, str] = {}
@@ -153,15 +161,16 @@ def final_score_method(plugin: PluginRecord) -> str | None:
     return "normalize_score" if "normalize_score" in plugin.hooks else "score"
 
 
-def observe_scores(plugin: PluginRecord, method: str, scores: AnyArray) -> None:
-    """Record the scores that a method returned."""
-    if _watch is None or not _watch.narrow_scores:
+def observe_scores(plugin: PluginRecord, method: str, scores: AnyArray, earlier: ScoreRange | None) -> None:
+    """Record the scores that a method returned. Those of other pods are no comparison, since they rank no nodes."""
+    if _watch is None or (plugin.name, method) not in _watch.narrow_scores:
         return
-    seen = _watch.narrow_scores.get((plugin.name, method))
-    if seen is not None:
-        seen.add(scores)
-        if seen.is_wide:
-            del _watch.narrow_scores[plugin.name, method]
+    seen = earlier or ScoreRange()
+    seen.add(scores)
+    if seen.is_wide:
+        del _watch.narrow_scores[plugin.name, method]
+    elif seen.loses_differences:
+        _watch.narrow_scores[plugin.name, method] = seen
 
 
 def observe_rank(policy: Any, method: str, rank: object) -> None:

@@ -45,6 +45,22 @@ class Key:
     name = "Key"
     def queue_sort_key(self, pod, queued_at):
         return (np.nan, queued_at)
+
+class Offset(Share):
+    def score(self, cycle, pod, nodes):
+        return 10 * pod.request("cpu") // 1000 + 0.9 * super().score(cycle, pod, nodes)
+
+class CachedOffset(Offset):
+    node_local = True
+
+class Clock(Share):
+    def score(self, cycle, pod, nodes):
+        return cycle.now // 10**9 % 90 + 0.9 * super().score(cycle, pod, nodes)
+
+class Points(Share):
+    node_local = True
+    def score(self, cycle, pod, nodes):
+        return 50 * super().score(cycle, pod, nodes) + nodes.column("wear")
 """
 
 
@@ -117,6 +133,23 @@ def test_evaluate_warns_once_also_of_reused_runs(source, capsys, plugin, expecte
 def test_evaluate_refuses_scores_that_are_cut_to_zero(source, plugin, expected):
     with pytest.raises(InputError, match=expected):
         ksched.evaluate([f"mine.py:{plugin}"], JOBS, nodes=NODES)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("plugin", ["Offset", "CachedOffset", "Clock"])
+def test_a_term_that_all_nodes_share_does_not_hide_scores_that_are_cut(source, plugin):
+    with pytest.raises(InputError, match="spread them from 0 to 100"):
+        ksched.evaluate([f"mine.py:{plugin}"], JOBS, nodes=NODES)
+
+
+@pytest.mark.slow
+def test_cached_scores_count_together_although_each_call_has_one_node(source):
+    # Only the last job meets a node in use. By then, not every decision is checked with a call for all nodes.
+    submissions = [*range(0, 750, 30), 721]
+    jobs = [JOBS[0] | {"submit": at} for at in submissions]
+    nodes = [{"name": f"n{number}", "cpu": 4, "mem_gb": 16, "wear": number / 50} for number in range(40)]
+    pods = ksched.evaluate(["mine.py:Points"], jobs, nodes=nodes, replay={"mode": "timestamp"}).table("pods")
+    assert pods["node"].tail(2).nunique() == 1
 
 
 @pytest.mark.slow
