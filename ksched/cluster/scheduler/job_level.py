@@ -130,8 +130,9 @@ class JobLevel:
 
     def _advance(self) -> None:
         """Follow up on the last admission, and make the next one."""
-        if self._starts.admitted:
-            self._starts.check_admitted()
+        if self._starts.admitted and (scattered := self._starts.check_admitted()):
+            # They fit on their planned nodes, and the queue would wait minutes for an event that never comes.
+            self._starts.retry(self._stops.recall(scattered))
         if self.workers.shrunk:
             for job, change in self.workers.replacements():
                 self._carry_out(job, change, reserves=True)

@@ -193,23 +193,27 @@ class JobStarts:
 
     # -- landing --------------------------------------------------------------------------------------------
 
-    def check_admitted(self) -> None:
-        """Compare where the last admitted pods went with the plan."""
+    def check_admitted(self) -> list[Job]:
+        """Compare where the last admitted pods went with the plan, and return the jobs that the scores scattered."""
         admitted = self.admitted
         self.admitted = []
+        scattered = []
         for job, start, uids in admitted:
             if job.queued and not all(map(self._capacity.table.node_of, uids)):
                 self._stall(job, start, uids)
+                if job.follows_plan:
+                    scattered.append(job)
             elif self.confinement.landed_elsewhere(start, uids):
                 self._trigger.require(CHECK)  # other jobs may fit now
                 if self.is_provisional:
                     self._planner.reopen_rounds()
         self._limits.clear()
+        return scattered
 
     def _stall(self, job: Job, start: Start, uids: list[str]) -> None:
         job.has_stalled = True
         # Unequal pods may fit only as the plan packs them, or only where the filters allow. Try each way in turn.
-        job.follows_plan = not job.follows_plan
+        job.follows_plan = not job.follows_plan and len(set(start.shapes)) > 1
         self._store.dirty[job] = None
         if self._planner.allocates:
             self._states.move(job, STALLED)

@@ -127,10 +127,14 @@ class JobStops:
         job = self._store.by_pod.get(head.pod.uid) if isinstance(head, QueuedPod) else None
         if job is None or not self._may_retry(job):
             return []
-        jobs = [stalled for stalled in self._store.states.stalled if self._may_retry(stalled)]
-        for stalled in jobs:
-            self._take_back(stalled)
-            stalled.row.reported = 0  # it is reported only if it is not tried again at once
+        return self.recall([stalled for stalled in self._store.states.stalled if self._may_retry(stalled)])
+
+    def recall(self, stalled: list[Job]) -> list[Job]:
+        """Take back stalled jobs for a retry, and return them. One with a nominated pod stays in the queue."""
+        jobs = [job for job in stalled if not any(map(self._state.nominator.node_of, job.queued))]
+        for job in jobs:
+            self._take_back(job)
+            job.row.reported = 0  # it is reported only if it is not tried again at once
         return jobs
 
     def _may_retry(self, job: Job) -> bool:

@@ -5,6 +5,7 @@
   finds victims.
 - ``move_check.py``: which running jobs may move; ``owners.py``: whether a controller would replace their pods.
 - ``room.py``: the one answer to "does it fit", by node and device; follows the node table's log of changes.
+- ``packing.py``: the exact search for the nodes of unequal pods, where the greedy order finds none.
 - ``queue.py``: the waiting jobs in a standing order, and the running ones by their expected ends.
 - ``confinement.py`` keeps the pods of a start to its planned nodes.
 - ``guesses.py`` cuts off the decisions that rest on a guessed node, or pins the earlier starts.

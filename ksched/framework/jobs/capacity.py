@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import numpy as np
 
 from ksched.framework.jobs.node_limits import Labels, has_labels
+from ksched.framework.jobs.packing import pack
 from ksched.objects import PODS, Node, PodSpec, find_untolerated
 from ksched.objects.gpu import GPU_RESOURCES
 from ksched.objects.wellknown import MAX_PER_NODE_LABEL, ONE_PER_NODE_LABEL
@@ -378,33 +379,101 @@ class CapacityModel:
         return self.table.n == 1 or bool(count_fitting(free, request).sum() == count_fitting(totals[:, None], request))
 
     def fit(
-        self, shapes: list[int], free: Int64Array, limits: Int64Array | None = None, vacated: BoolArray | bool = False
+        self,
+        shapes: list[int],
+        free: Int64Array,
+        limits: Int64Array | None = None,
+        vacated: BoolArray | bool = False,
+        least: int | None = None,
     ) -> list[int]:
-        """Assign nodes to the longest prefix of some pods that fits, tightest nodes first and within ``limits``."""
+        """Assign nodes to as many of the first pods as fit, tightest nodes first and within ``limits``.
+
+        Other arrangements are searched for the first ``least`` pods, by default all.
+        """
         if not shapes:
             return []
         if shapes.count(shapes[0]) == len(shapes):
             return tightest_nodes(self.room(shapes[0], free, vacated), limits, len(shapes))
+        limits = self._shared_limits(shapes, limits)
+        rows = self._fit_largest_first(shapes, free, limits, vacated)
+        if len(rows) == len(shapes):
+            return rows
+
+        # Optional pods may have taken the places of those before them.
+        required = shapes[:least]
+        if len(rows) < len(required) < len(shapes):
+            rows = self._fit_largest_first(required, free, limits, vacated)
+        if len(rows) < len(required):
+            packed = self._pack(required, len(required), free, limits, vacated)
+            if not packed:
+                return rows
+            rows = _rows_in_order(required, packed)
+
         left = free.copy()
-        unused = None if limits is None else limits.copy()
-        if self.apart.keys() >= set(shapes):
-            most = np.full(self.table.n, self.apart[shapes[0]], dtype=np.int64)
-            unused = most if limits is None else np.minimum(most, limits)
-        largest = np.maximum(free.max(axis=1, initial=0), 1)
-        rows_by_shape = {}
-        # The largest pods choose first, since the small ones fit in what those leave.
-        for shape, count in sorted(Counter(shapes).items(), key=lambda item: -(self.requests[item[0]] / largest).max()):
-            rows = tightest_nodes(self.room(shape, left, vacated), unused, count)
-            rows_by_shape[shape] = rows
-            self.add(left, Placement(rows, [shape] * len(rows)), -1)
-            if unused is not None:
-                np.subtract.at(unused, rows, 1)
-        rows = []
-        for shape in shapes:
-            if not rows_by_shape[shape]:
+        self.add(left, Placement(rows, shapes[: len(rows)]), -1)
+        unused = limits - np.bincount(np.array(rows, dtype=np.intp), minlength=len(limits))
+        for shape in shapes[len(rows) :]:
+            taken = self._take_nodes(shape, 1, left, unused, vacated)
+            if not taken:
                 break
-            rows.append(rows_by_shape[shape].pop())
+            rows += taken
         return rows
+
+    def quorum_first(self, shapes: list[int], least: int) -> list[int]:
+        """Return the positions of a gang's pods, smallest first, but so that the empty cluster holds ``least``."""
+        empty = self.free(empty=True)
+        sizes = self._sizes(shapes, empty)
+        order = sorted(range(len(shapes)), key=lambda at: sizes[shapes[at]])
+        if len(self.fit([shapes[at] for at in order[:least]], empty, vacated=True)) == least:
+            return order
+        packed = self._pack(shapes, least, empty, self._shared_limits(shapes, None), True)
+        members = []
+        for shape, rows in packed.items():
+            members += [at for at in order if shapes[at] == shape][: len(rows)]
+        return list(dict.fromkeys(members + order))
+
+    def _shared_limits(self, shapes: list[int], limits: Int64Array | None) -> Int64Array:
+        """Return how many pods of a job each node may take, whatever their shapes."""
+        most = self.apart[shapes[0]] if self.apart.keys() >= set(shapes) else MANY
+        return np.full(self.table.n, most, dtype=np.int64) if limits is None else np.minimum(limits, most)
+
+    def _sizes(self, shapes: list[int], free: Int64Array) -> dict[int, float]:
+        """Return each shape's dominant share of the most that is free on a node."""
+        largest = np.maximum(free.max(axis=1, initial=0), 1)
+        return {shape: (self.requests[shape] / largest).max() for shape in set(shapes)}
+
+    def _fit_largest_first(
+        self, shapes: list[int], free: Int64Array, limits: Int64Array, vacated: BoolArray | bool
+    ) -> list[int]:
+        """Let the largest pods choose first, since the small ones fit in what those leave."""
+        left = free.copy()
+        unused = limits.copy()
+        sizes = self._sizes(shapes, free)
+        rows_by_shape = {}
+        for shape, count in sorted(Counter(shapes).items(), key=lambda item: -sizes[item[0]]):
+            rows_by_shape[shape] = self._take_nodes(shape, count, left, unused, vacated)
+        return _rows_in_order(shapes, rows_by_shape)
+
+    def _take_nodes(
+        self, shape: int, count: int, left: Int64Array, unused: Int64Array, vacated: BoolArray | bool
+    ) -> list[int]:
+        """Choose nodes for up to ``count`` pods, and subtract them from the amounts ``left`` and ``unused`` limits."""
+        rows = tightest_nodes(self.room(shape, left, vacated), unused, count)
+        self.add(left, Placement(rows, [shape] * len(rows)), -1)
+        np.subtract.at(unused, rows, 1)
+        return rows
+
+    def _pack(
+        self, shapes: list[int], least: int, free: Int64Array, limits: Int64Array, vacated: BoolArray | bool
+    ) -> dict[int, list[int]]:
+        """Search for the node rows of any ``least`` of some pods, by shape. The result is empty if there are none."""
+        distinct, pods = np.unique(shapes, return_counts=True)
+        room = np.array([self.room(shape, free, vacated) for shape in distinct.tolist()])
+        counts = pack(self.requests[distinct], pods, least, free, room, limits).counts
+        if counts is None:
+            return {}
+        nodes = np.arange(len(limits))
+        return {shape: nodes.repeat(own).tolist() for shape, own in zip(distinct.tolist(), counts, strict=True)}
 
     def places_needed(self, shapes: list[int]) -> list[tuple[int, int]]:
         """List shapes with the number of such pods that must fit, or :meth:`fit` cannot place all of ``shapes``.
@@ -455,6 +524,16 @@ class CapacityModel:
         if excluded:
             text += f"; {excluded}"
         return text
+
+
+def _rows_in_order(shapes: list[int], rows_by_shape: dict[int, list[int]]) -> list[int]:
+    """Hand out the node rows of each shape to the pods, up to the first one that gets none."""
+    rows = []
+    for shape in shapes:
+        if not rows_by_shape[shape]:
+            break
+        rows.append(rows_by_shape[shape].pop())
+    return rows
 
 
 def tightest_nodes(room: Int64Array, limits: Int64Array | None, count: int) -> list[int]:

@@ -94,6 +94,9 @@ class Confinement:
     def confine(self, job: Job, start: Start, pods: list[PodView]) -> bool:
         """Return whether pods fit now, and if so keep them off the nodes that the plan has other uses for."""
         planner = self._planner
+        follows_plan = job.follows_plan and self._capacity.shapes_of(pods) == start.shapes
+        if follows_plan and self._pin(job, start, pods) is _Places.READY:
+            return True
         if not start.is_reserved and not planner.is_outdated():
             return True
         # A terminating pod can keep its replacement off the destination, as by anti-affinity within a zone.
@@ -149,14 +152,8 @@ class Confinement:
             left = Counter(start.limits) - Counter(job.nodes.values())
             limits = np.array([left.get(name, 0) for name in table.node_names], dtype=np.int64)
         is_uniform = len(set(shapes)) == 1
-        if not is_uniform:
-            rows = capacity.fit(shapes, usable, limits)
-            if len(rows) < len(pods):
-                return False
-            if job.follows_plan:
-                for pod, row in zip(pods, rows, strict=True):
-                    self.limits[pod.uid] = NodeLimits({table.node_names[row]: 1}, [pod.uid], table)
-                return True
+        if not is_uniform and len(capacity.fit(shapes, usable, limits)) < len(pods):
+            return False
         allowed = reduce(np.add, [capacity.room(shape, usable) for shape in set(shapes)])
         if limits is not None:
             allowed = np.minimum(allowed, limits)

@@ -53,7 +53,7 @@ class NodeRequest:
     def fit(self, most: Int64Array) -> list[int]:
         """Return the node rows of as many of the pods as fit with at ``most`` so many on each node, int64[nodes]."""
         limits = most if self._limits is None else np.minimum(most, self._limits)
-        return self._capacity.fit(self._shapes, self._free, limits, self._vacated)
+        return self._capacity.fit(self._shapes, self._free, limits, self._vacated, self.least)
 
 
 NodeChooser = Callable[[NodeRequest], list[int]]

@@ -367,7 +367,7 @@ class Room:
         if not shapes or shapes.count(shapes[0]) != len(shapes):
             if any(self.total(shape) < places for shape, places in self._capacity.places_needed(shapes[:least])):
                 return []
-            return self._capacity.fit(shapes, self.free(), limits, self.vacated_mask())
+            return self._capacity.fit(shapes, self.free(), limits, self.vacated_mask(), least)
         if self.total(shapes[0]) < least:
             return []
         return tightest_nodes(self.counts(shapes[0]), limits, len(shapes))

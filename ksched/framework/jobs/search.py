@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import NamedTuple
 
 from ksched.framework.jobs.capacity import NOWHERE, CapacityModel, Placement
@@ -57,7 +58,7 @@ class NodeSearch(NamedTuple):
         free = room.free()
         left = free.copy()
         vacated = room.vacated_mask()
-        fit_pods = chosen_fit or capacity.fit
+        fit_pods = chosen_fit or partial(capacity.fit, least=least)
         # Fitting is slow, and counts rule out most sets of victims. A topology policy has rules of its own.
         needed = [] if chosen_fit else capacity.places_needed(shapes[:least])
         counts = [(self._running_count(shape, room.total(shape), None), places) for shape, places in needed]

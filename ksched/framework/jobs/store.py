@@ -486,10 +486,16 @@ class JobStore:
             own_pods = [pod for pod in own_pods if pod.uid not in job.workers]
         job.shapes = self.capacity.shapes_of(own_pods)
         job.own = len(own_pods)
-        if job.nodes and job.shapes.count(job.shapes[0]) < job.own:
+        job.min_size = quorum(self._objects, job.template)
+        is_uniform = job.shapes.count(job.shapes[0]) == job.own
+        if not (is_uniform or job.nodes or job.curve) and job.min_size < job.own:
+            # Plans start the first pods of a job, and any of its pods may form the quorum.
+            order = self.capacity.quorum_first(job.shapes, job.min_size)
+            job.pods = {own_pods[at].uid: own_pods[at] for at in order}
+            job.shapes = [job.shapes[at] for at in order]
+        if job.nodes and not is_uniform:
             placed_first = [job.pods[uid] for uid in job.nodes | job.pods if uid not in job.workers]
             job.shapes = self.capacity.shapes_of(placed_first)
-        job.min_size = quorum(self._objects, job.template)
         if job.submitted and job.own >= job.min_size:
             job.shapes = job.shapes_at(max(job.submitted, job.own))
             job.min_size = job.template.gang_min

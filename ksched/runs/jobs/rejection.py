@@ -6,7 +6,7 @@ Every test is a necessary condition, so a job that could run is never rejected.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cache
 from itertools import islice
 from typing import NamedTuple
@@ -14,6 +14,7 @@ from typing import NamedTuple
 import numpy as np
 
 from ksched.common.accounting.states import REJECTED
+from ksched.framework.jobs.packing import pack
 from ksched.objects import PODS, Node, Pod, PodSpec
 from ksched.objects.resources import allocatable_amounts, pod_requests
 from ksched.runs.builder import AssembledCluster
@@ -170,18 +171,36 @@ class _EmptyCluster:
         return len(members) == 1 or self._holds_together(members, quorum, node_limit)
 
     def _holds_together(self, members: Sequence[tuple[int, int]], quorum: int, node_limit: int) -> bool:
-        """Test in each resource that the smallest pods of a quorum have places, although they compete for them."""
-        shapes, counts = zip(*members, strict=True)
-        requests = np.sort(np.repeat(self._asked[list(shapes)], counts, axis=0), axis=0)[:quorum]
-        rooms = np.array([size.room for size in self._sizes])
-        nodes = np.array([len(size.nodes) + size.on_offer for size in self._sizes], dtype=np.float64)
-        for asked, room in zip(requests.T, rooms.T, strict=True):
-            if asked.sum(dtype=np.float64) > nodes @ room:
-                return False
-            for least in np.unique(asked[asked > 0]):
-                if np.count_nonzero(asked >= least) > nodes @ np.minimum(room // least, node_limit):
-                    return False
-        return True
+        """Test that a quorum of unequal pods has places, although they compete for them."""
+        shapes, pods = np.array(members).T
+        requests = self._asked[shapes]
+        specs = [self._specs[template] for template in self._shapes.template[shapes].tolist()]
+        largest = requests.max(axis=0)
+        places = 0
+        rooms = []
+        counts = []
+        for size in self._sizes:
+            fitting = np.array([_times(asked, size.room) for asked in requests])
+            for admitted in self._admissions(size, specs, quorum):
+                # Where each pod could have the place of the largest, there is no need to search.
+                places += all(admitted) * min(_times(largest, size.room), node_limit)
+                if places >= quorum:
+                    return True
+                rooms.append(size.room)
+                counts.append(fitting * admitted)
+        limits = np.full(len(rooms), node_limit)
+        return not pack(requests, pods, quorum, np.array(rooms).T, np.array(counts).T, limits).is_impossible
+
+    def _admissions(self, size: _Size, specs: list[PodSpec], enough: int) -> Iterator[list[bool]]:
+        """Yield whether each spec is admitted, for the nodes of a size, until each spec has ``enough``."""
+        yield from [[True] * len(specs)] * min(size.on_offer, enough)
+        found = np.zeros(len(specs), dtype=np.int64)
+        for node in size.nodes:
+            admitted = [self._admits(node, spec) for spec in specs]
+            yield admitted
+            found += admitted
+            if found.min() >= enough:
+                return
 
     def _obstacle(self, shape: int) -> str:
         """Name what keeps a pod from most of the nodes that it may use, in the scheduler's words."""

@@ -272,7 +272,7 @@ class TopologyAssignments:
 
     def _place(self, part: _Part, demand: _Demand, free: Int64Array, vacated: BoolArray | bool) -> list[int]:
         capacity, least, limits = self._capacity, max(len(part.shapes) - demand.optional, 1), self._limits(part)
-        if not capacity.table.n or len(capacity.fit(part.shapes, free, limits, vacated)) < least:
+        if not capacity.table.n or len(capacity.fit(part.shapes, free, limits, vacated, least)) < least:
             return []
         near = [capacity.table.index.get(name, -1) for name in demand.near]
         rows = part.choose(NodeRequest(capacity, least, near, part.shapes, free, limits, vacated))

@@ -1,0 +1,119 @@
+"""Gangs of unequal pods start whenever their quorum fits, as a search through all arrangements decides it."""
+
+import random
+from itertools import product
+
+import numpy as np
+import pytest
+
+from ksched.framework.jobs.packing import pack
+from tests.unit.experiments.small import GIB, S, columns, make_trace, run_one
+
+TIMED = {"mode": "timestamp"}
+
+
+def most_that_fit(pods, nodes, admitted=None, limits=None):
+    """Try each node, and none, for each pod. Pods and nodes are rows of amounts."""
+    choices = np.array(list(product(range(len(nodes) + 1), repeat=len(pods))))
+    is_on = choices[:, None, :] == np.arange(len(nodes))[:, None]  # arrangement, node, pod
+    fits = (is_on @ np.array(pods) <= np.array(nodes)).all(axis=(1, 2))
+    if admitted is not None:
+        fits &= (is_on <= admitted.T).all(axis=(1, 2)) & (is_on.sum(axis=2) <= limits).all(axis=1)
+    return int(is_on[fits].sum(axis=(1, 2)).max())
+
+
+def pack_on(requests, pods, least, nodes, admitted=True, limits=None):
+    requests = np.array(requests)
+    nodes = np.array(nodes)
+    room = (nodes // requests[:, None]).min(axis=2) * admitted
+    return pack(requests, np.array(pods), least, nodes.T, room, np.full(len(nodes), 99) if limits is None else limits)
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_pack_agrees_with_trying_every_arrangement(seed):
+    rng = np.random.default_rng(seed)
+    requests = rng.integers(1, 5, (3, 2)) * [1000, GIB]
+    nodes = rng.integers(2, 9, (3, 2)) * [1000, GIB]
+    pods = rng.integers(1, 3, 3)
+    admitted = rng.random((3, 3)) < 0.85
+    limits = rng.integers(1, 5, 3)
+    most = most_that_fit(requests.repeat(pods, axis=0), nodes, admitted.repeat(pods, axis=0), limits)
+
+    counts = pack_on(requests, pods, most, nodes, admitted, limits).counts
+    assert counts.sum() == most and (counts.sum(axis=1) <= pods).all() and (counts.sum(axis=0) <= limits).all()
+    assert (counts.T @ requests <= nodes).all() and not counts[~admitted].any()
+    assert pack_on(requests, pods, most + 1, nodes, admitted, limits) == (None, True)
+
+
+def test_a_byte_too_many_does_not_fit():
+    nodes = [[1, 1], [2, 1000 * GIB], [1, 1]]
+    assert pack_on([[1, 400 * GIB], [1, 600 * GIB], [1, 1]], [1, 1, 1], 3, nodes).counts is not None
+    nodes.append([1, 300 * GIB])
+    assert pack_on([[1, 400 * GIB], [1, 600 * GIB + 1], [1, 2]], [1, 1, 1], 3, nodes).counts is None
+
+
+def test_beyond_the_limit_of_shapes_only_single_resources_prove_anything():
+    requests = [[size] for size in range(11, 20)]
+    assert pack_on(requests[:8], [1] * 8, 8, [[20]] * 9).counts.sum() == 8
+    assert pack_on(requests, [1] * 9, 9, [[20]] * 9) == (None, False)
+    assert pack_on(requests, [1] * 9, 9, [[20]] * 8) == (None, True)  # no two share a node
+    assert pack_on(requests, [1] * 9, 9, [[134]]) == (None, True)
+
+
+def replay(folder, pods, nodes, quorum, **keys):
+    """Replay a gang and a small job after it. Return the gang's reason, and how many of its pods start in a second."""
+    members = [
+        {"workload_id": 0, "index": at, "cpu_milli": 1000.0 * cpu, "memory_b": memory * GIB}
+        for at, (cpu, memory) in enumerate(pods)
+    ]
+    machines = [{"cpu_milli": 1000.0 * cpu, "memory_b": memory * GIB} for cpu, memory in nodes]
+    make_trace(folder, [*members, {"workload_id": 1, "t_submit": S}], machines, gangs=True, gang_min=quorum)
+    output = run_one(folder, TIMED, **keys)
+    (_, state, reason), small = sorted(columns(output, "jobs", "job", "state", "reason"))
+    assert small[1] == "completed"
+    assert state == ("never_started" if reason else "completed")
+    starts = [start for job, start in columns(output, "replicas", "job", "t_start_us") if job == "w0"]
+    return reason, sum(start is not None and start < S for start in starts)
+
+
+def cores(*amounts, memory):
+    return [(cpu, memory) for cpu in amounts]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("shortcut", ["", "direct-path"])
+@pytest.mark.parametrize(
+    ("pods", "nodes", "quorum", "started"),
+    [
+        (cores(3, 3, 1, memory=1), cores(4, 2, memory=8), 2, 2),  # the first pods are no quorum
+        (cores(4, 2, 1, 1, 1, 4, memory=1), cores(4, 2, memory=8), 3, 4),  # optional pods would take all places
+        (cores(1, 4, 2, 3, 3, memory=1), cores(5, 5, 3, memory=8), 5, 5),  # the scores scatter the small pods
+        ([(1, 1), (2, 4), (4, 3), (3, 4), (2, 1)], [(8, 5), (4, 5), (3, 8)], 5, 5),  # the greedy order fails
+        ([(3, 1), (3, 1), (1, 7)], [(4, 8)], 2, 2),  # the two smallest do not fit together
+    ],
+)
+def test_a_gang_that_fits_starts_at_once(tmp_path, monkeypatch, shortcut, pods, nodes, quorum, started):
+    monkeypatch.setenv("KSCHED_PLAIN", shortcut)
+    assert replay(tmp_path, pods, nodes, quorum, policy="fcfs") == (None, started)
+
+
+@pytest.mark.slow
+def test_a_scattered_gang_starts_despite_latencies(tmp_path):
+    latencies = {"apiserver": {"request": "5ms", "watch": "10ms"}, "scheduler": {"decision": "2ms"}}
+    gang = cores(1, 4, 2, 3, 3, memory=1)
+    assert replay(tmp_path, gang, cores(5, 5, 3, memory=8), 5, policy="fcfs", cluster=latencies) == (None, 5)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(24))
+def test_a_gang_starts_at_once_or_is_rejected(tmp_path, seed):
+    rng = random.Random(seed)
+    nodes = [(4, 4), *[(rng.randint(2, 8), rng.randint(3, 8)) for _ in range(2)]]
+    pods = [(rng.randint(1, 4), rng.randint(1, 4)) for _ in range(rng.randint(4, 6))]
+    most = most_that_fit(pods, nodes)
+    quorum = min(max(most + (seed % 4 == 0), 2), len(pods))
+    reason, started = replay(tmp_path, pods, nodes, quorum, policy=("fcfs", "easy", "srtf")[seed % 3])
+    if most >= quorum:
+        assert (reason, started) == (None, quorum)
+    else:
+        assert (reason, started) == ("Rejected: the gang exceeds the empty cluster", 0)
