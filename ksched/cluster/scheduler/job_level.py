@@ -130,15 +130,15 @@ class JobLevel:
 
     def _advance(self) -> None:
         """Follow up on the last admission, and make the next one."""
-        if self._starts.admitted and (scattered := self._starts.check_admitted()):
-            # They fit on their planned nodes, and the queue would wait minutes for an event that never comes.
-            self._starts.retry(self._stops.recall(scattered))
+        if self._starts.admitted:
+            self._starts.check_admitted(self._stops.take_back)
         if self.workers.shrunk:
             for job, change in self.workers.replacements():
                 self._carry_out(job, change, reserves=True)
         if self._store.has_workers:
             self.workers.release_orphans()
-        self._admit_next()
+        if not self._starts.admitted:  # otherwise a gang has its second attempt
+            self._admit_next()
         if not self._starts.admitted:
             self._store.sync(self._kernel.now)
             self.trigger.report_arrivals()

@@ -193,27 +193,45 @@ class JobStarts:
 
     # -- landing --------------------------------------------------------------------------------------------
 
-    def check_admitted(self) -> list[Job]:
-        """Compare where the last admitted pods went with the plan, and return the jobs that the scores scattered."""
+    def check_admitted(self, take_back: Callable[[Job], None]) -> None:
+        """Compare where the last admitted pods went with the plan. ``take_back`` removes a job from the queue."""
         admitted = self.admitted
         self.admitted = []
         scattered = []
         for job, start, uids in admitted:
-            if job.queued and not all(map(self._capacity.table.node_of, uids)):
+            if not job.queued or all(map(self._capacity.table.node_of, uids)):
+                self._check_landing(start, uids)
+            elif self._is_scattered(job, start, uids):
+                scattered.append((job, start, uids))
+            else:
                 self._stall(job, start, uids)
-                if job.follows_plan:
-                    scattered.append(job)
-            elif self.confinement.landed_elsewhere(start, uids):
-                self._trigger.require(CHECK)  # other jobs may fit now
-                if self.is_provisional:
-                    self._planner.reopen_rounds()
         self._limits.clear()
-        return scattered
+
+        # These need not wait for a cluster event, which might never come.
+        for job, start, uids in scattered:
+            take_back(job)
+            pods = [job.pods[uid] for uid in uids]
+            self.confinement.pin_scattered(job, start, pods)
+            self.admitted.append((job, start._replace(is_pinned=True), uids))
+            pods.sort(key=lambda pod: -pod.gpu.milli if pod.gpu else 0)  # large shares choose their devices first
+            self._enqueue(job, pods, False)
+
+    def _check_landing(self, start: Start, uids: list[str]) -> None:
+        if self.confinement.landed_elsewhere(start, uids):
+            self._trigger.require(CHECK)  # other jobs may fit now
+            if self.is_provisional:
+                self._planner.reopen_rounds()
+
+    def _is_scattered(self, job: Job, start: Start, uids: list[str]) -> bool:
+        """Return whether a gang may have failed only because the scores put small pods where large ones belong."""
+        if start.is_pinned or job.workers or len(set(start.shapes)) == 1:
+            return False
+        if any(map(self._capacity.table.node_of, uids)) or any(map(self._state.nominator.node_of, uids)):
+            return False
+        return job.queued.keys() >= set(uids)
 
     def _stall(self, job: Job, start: Start, uids: list[str]) -> None:
         job.has_stalled = True
-        # Unequal pods may fit only as the plan packs them, or only where the filters allow. Try each way in turn.
-        job.follows_plan = not job.follows_plan and len(set(start.shapes)) > 1
         self._store.dirty[job] = None
         if self._planner.allocates:
             self._states.move(job, STALLED)
@@ -221,7 +239,7 @@ class JobStarts:
         self.repeated_stalls += job in self.retried
         if not self._retries_go_on(job):
             self._cancel_unreserved()
-        if uids[0] in self._limits:  # no cluster event tells the queue that the limits are lifted
+        if start.is_reserved and uids[0] in self._limits:  # no cluster event tells the queue that the limits are lifted
             self._kernel.call_later(SECOND, self._activate, uids)
             self._kernel.call_later(SECOND, self._await_retry, job, priority=PLAN_JOBS - 1)
         else:

@@ -58,7 +58,7 @@ class JobStops:
             self._trigger.require(PLAN)  # no event follows from pods that never had a node
             for uid in list(job.queued):
                 self._state.held.preempt(uid)
-        self._take_back(job)
+        self.take_back(job)
         self._workers.delete(job)
         pods = [job.pods[uid] for uid in job.nodes]
         if pods:  # before the evictions, because the listeners decide what work the pods keep
@@ -113,13 +113,13 @@ class JobStops:
             lacks_quorum = len(job.nodes | job.queued) < job.min_size
             is_nominated = any(map(self._state.nominator.node_of, job.queued))
             if lacks_quorum or not (is_nominated or self._planner.fits_now(job.missing_shapes())):
-                self._take_back(job)
+                self.take_back(job)
 
     def recall_stalled(self) -> None:
         """Take back the pods of all stalled jobs. In the queue, they could take what a preemptor's victims leave."""
         for job in list(self._store.states.stalled):
             if not any(map(self._state.nominator.node_of, job.queued)):
-                self._take_back(job)
+                self.take_back(job)
 
     def recall_rejected(self) -> list[Job]:
         """If the queue is about to retry a stalled job, take back all that could be retried now, and return them."""
@@ -127,14 +127,10 @@ class JobStops:
         job = self._store.by_pod.get(head.pod.uid) if isinstance(head, QueuedPod) else None
         if job is None or not self._may_retry(job):
             return []
-        return self.recall([stalled for stalled in self._store.states.stalled if self._may_retry(stalled)])
-
-    def recall(self, stalled: list[Job]) -> list[Job]:
-        """Take back stalled jobs for a retry, and return them. One with a nominated pod stays in the queue."""
-        jobs = [job for job in stalled if not any(map(self._state.nominator.node_of, job.queued))]
-        for job in jobs:
-            self._take_back(job)
-            job.row.reported = 0  # it is reported only if it is not tried again at once
+        jobs = [stalled for stalled in self._store.states.stalled if self._may_retry(stalled)]
+        for stalled in jobs:
+            self.take_back(stalled)
+            stalled.row.reported = 0  # it is reported only if it is not tried again at once
         return jobs
 
     def _may_retry(self, job: Job) -> bool:
@@ -152,7 +148,7 @@ class JobStops:
             is_due |= is_woken or (queued.retry_at is None and queued.queued_at < self._kernel.now)
         return is_due
 
-    def _take_back(self, job: Job) -> None:
+    def take_back(self, job: Job) -> None:
         """Remove a job's pods that have no node from the scheduling queue."""
         table = self._planner.capacity.table
         for uid in [uid for uid in job.queued if table.node_of(uid) is None]:

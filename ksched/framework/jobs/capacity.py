@@ -420,11 +420,10 @@ class CapacityModel:
         return rows
 
     def quorum_first(self, shapes: list[int], least: int) -> list[int]:
-        """Return the positions of a gang's pods, smallest first, but so that the empty cluster holds ``least``."""
+        """Order the positions of a gang's pods so that the empty cluster holds the first ``least``, if it holds any."""
         empty = self.free(empty=True)
-        sizes = self._sizes(shapes, empty)
-        order = sorted(range(len(shapes)), key=lambda at: sizes[shapes[at]])
-        if len(self.fit([shapes[at] for at in order[:least]], empty, vacated=True)) == least:
+        order = list(range(len(shapes)))
+        if len(self.fit(shapes[:least], empty, vacated=True)) == least:
             return order
         packed = self._pack(shapes, least, empty, self._shared_limits(shapes, None), True)
         members = []
@@ -437,20 +436,15 @@ class CapacityModel:
         most = self.apart[shapes[0]] if self.apart.keys() >= set(shapes) else MANY
         return np.full(self.table.n, most, dtype=np.int64) if limits is None else np.minimum(limits, most)
 
-    def _sizes(self, shapes: list[int], free: Int64Array) -> dict[int, float]:
-        """Return each shape's dominant share of the most that is free on a node."""
-        largest = np.maximum(free.max(axis=1, initial=0), 1)
-        return {shape: (self.requests[shape] / largest).max() for shape in set(shapes)}
-
     def _fit_largest_first(
         self, shapes: list[int], free: Int64Array, limits: Int64Array, vacated: BoolArray | bool
     ) -> list[int]:
         """Let the largest pods choose first, since the small ones fit in what those leave."""
         left = free.copy()
         unused = limits.copy()
-        sizes = self._sizes(shapes, free)
+        largest = np.maximum(free.max(axis=1, initial=0), 1)
         rows_by_shape = {}
-        for shape, count in sorted(Counter(shapes).items(), key=lambda item: -sizes[item[0]]):
+        for shape, count in sorted(Counter(shapes).items(), key=lambda item: -(self.requests[item[0]] / largest).max()):
             rows_by_shape[shape] = self._take_nodes(shape, count, left, unused, vacated)
         return _rows_in_order(shapes, rows_by_shape)
 

@@ -94,9 +94,6 @@ class Confinement:
     def confine(self, job: Job, start: Start, pods: list[PodView]) -> bool:
         """Return whether pods fit now, and if so keep them off the nodes that the plan has other uses for."""
         planner = self._planner
-        follows_plan = job.follows_plan and self._capacity.shapes_of(pods) == start.shapes
-        if follows_plan and self._pin(job, start, pods) is _Places.READY:
-            return True
         if not start.is_reserved and not planner.is_outdated():
             return True
         # A terminating pod can keep its replacement off the destination, as by anti-affinity within a zone.
@@ -116,6 +113,15 @@ class Confinement:
         if is_unrivalled:
             return planner.fits_now(shapes)
         return self._confine_reserved(job, start, pods, shapes)
+
+    def pin_scattered(self, job: Job, start: Start, pods: list[PodView]) -> None:
+        """Give each of some unequal pods a node on which it leaves room for the others, if there are such nodes."""
+        capacity = self._capacity
+        if not start.is_reserved:  # earlier jobs may have landed on its planned nodes
+            rows = capacity.fit(start.shapes, capacity.free())
+            start = start._replace(nodes=[capacity.table.node_names[row] for row in rows], devices=())
+        if len(start.nodes) == len(pods) and capacity.shapes_of(pods) == start.shapes:
+            self._pin(job, start, pods)
 
     def _pin(self, job: Job, start: Start, pods: list[PodView]) -> _Places:
         """Give pods exactly their planned places, if those are ready."""

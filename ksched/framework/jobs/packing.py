@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
 from typing import NamedTuple
 
 import numpy as np
@@ -14,6 +15,7 @@ _MAX_VARIABLES = 2000
 _MAX_BRANCHES = 100
 _INFEASIBLE = 2
 """A status of ``scipy.optimize.milp``."""
+_Matrix = tuple[tuple[int, ...], ...]
 
 
 class Packing(NamedTuple):
@@ -53,7 +55,7 @@ def pack(
     if len(pods) > _MAX_SHAPES or np.count_nonzero(room) > _MAX_VARIABLES:
         return Packing(None)
 
-    packing = _solve(amounts, pods, least, capacities, room[:, used])
+    packing = _solve_cached(_frozen(amounts), tuple(pods.tolist()), least, _frozen(capacities), _frozen(room[:, used]))
     if packing.counts is None:
         return packing
     counts = np.zeros_like(room)
@@ -72,26 +74,37 @@ def _exceeds_a_resource(amounts: Int64Array, capacities: Int64Array) -> bool:
     return False
 
 
+def _frozen(matrix: Int64Array) -> _Matrix:
+    return tuple(map(tuple, matrix.tolist()))
+
+
+@lru_cache(maxsize=256)  # backfilling asks about the same future in plan after plan
+def _solve_cached(amounts: _Matrix, pods: tuple[int, ...], least: int, capacities: _Matrix, room: _Matrix) -> Packing:
+    return _solve(np.array(amounts), np.array(pods), least, np.array(capacities), np.array(room))
+
+
 def _solve(amounts: Int64Array, pods: Int64Array, least: int, capacities: Int64Array, room: Int64Array) -> Packing:
     """Solve the programme that has a variable for each shape on each node with room for it."""
-    from scipy.optimize import Bounds, LinearConstraint, milp
-    from scipy.sparse import csr_array
+    from scipy.optimize import Bounds, milp
+    from scipy.sparse import csc_array
 
     shapes, nodes = room.nonzero()
-    variables = np.arange(len(nodes))
-    ones = np.ones(len(nodes))
-    constraints = [
-        LinearConstraint(ones, least, least),
-        LinearConstraint(csr_array((ones, (shapes, variables)), shape=(len(pods), len(nodes))), ub=pods),
-    ]
-    for amount, capacity in zip(amounts.T, capacities, strict=True):
-        shares = amount[shapes] / capacity[nodes].clip(1)  # bytes would dwarf the solver's tolerances
-        constraints.append(LinearConstraint(csr_array((shares, (nodes, variables))), ub=1))
+    count = len(nodes)
+    # There is a constraint for all pods, one for each shape, and one for each resource of each node.
+    resource_rows = 1 + len(pods) + np.arange(capacities.size).reshape(capacities.shape)
+    rows = np.vstack([np.zeros_like(shapes), 1 + shapes, resource_rows[:, nodes]])
+    shares = amounts[shapes].T / capacities[:, nodes].clip(1)  # bytes would dwarf the solver's tolerances
+    weights = np.vstack([np.ones((2, count)), shares]).astype(np.float64)
+    upper = np.concatenate([[least], pods, np.ones(capacities.size)])
+    lower = np.zeros_like(upper)
+    lower[0] = least
+    columns = np.tile(np.arange(count), len(rows))
+    matrix = csc_array((weights.ravel(), (rows.ravel(), columns)), shape=(len(upper), count))
     result = milp(
-        np.zeros(len(nodes)),
+        np.zeros(count),
         integrality=np.ones_like(nodes),
         bounds=Bounds(0, room[shapes, nodes]),
-        constraints=constraints,
+        constraints=(matrix, lower, upper),
         options={"node_limit": _MAX_BRANCHES},
     )
     if result.x is None:

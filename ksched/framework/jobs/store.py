@@ -79,9 +79,6 @@ class Job:
     """Whether admitted pods of it have found no node, so that free capacity may not be all that it needs."""
     awaits_retry = False
     """Whether it is stalled, and its next attempt is up to a plan instead of the scheduling queue."""
-    follows_plan = False
-    """Whether unequal pods of it get exactly their planned nodes. Each stall toggles this: the scores may scatter the
-    small pods over the room for the large ones, and a filter may reject a planned node."""
     unfinished: frozenset[int] = frozenset()
     """The indexes of its pods that left without having done their work, until a replacement has. Like ``most_pods``,
     it is kept only for the log of completed jobs."""
@@ -488,10 +485,10 @@ class JobStore:
         job.own = len(own_pods)
         job.min_size = quorum(self._objects, job.template)
         is_uniform = job.shapes.count(job.shapes[0]) == job.own
-        if not (is_uniform or job.nodes or job.curve) and job.min_size < job.own:
-            # Plans start the first pods of a job, and any of its pods may form the quorum.
+        if not (is_uniform or job.nodes) and job.min_size < job.own:
+            # Plans start the first pods of a job, so those have to be a quorum that can run.
             order = self.capacity.quorum_first(job.shapes, job.min_size)
-            job.pods = {own_pods[at].uid: own_pods[at] for at in order}
+            job.pods = {own_pods[at].uid: own_pods[at] for at in order} | job.pods
             job.shapes = [job.shapes[at] for at in order]
         if job.nodes and not is_uniform:
             placed_first = [job.pods[uid] for uid in job.nodes | job.pods if uid not in job.workers]

@@ -16,6 +16,7 @@ import numpy as np
 from ksched.common.accounting.states import REJECTED
 from ksched.framework.jobs.packing import pack
 from ksched.objects import PODS, Node, Pod, PodSpec
+from ksched.objects.gpu import GPU_MILLI, MILLI_PER_GPU
 from ksched.objects.resources import allocatable_amounts, pod_requests
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.replay_options import claims_gpus
@@ -166,9 +167,23 @@ class _EmptyCluster:
                 if places < count and (each := min(_times(self._asked[shape], size.room), node_limit)):
                     places += each * self._count(size, template, count)
             placeable += min(places, count)
-        if placeable < quorum:
+        if placeable < quorum or self._lacks_devices(members, quorum):
             return False
         return len(members) == 1 or self._holds_together(members, quorum, node_limit)
+
+    def _lacks_devices(self, members: Sequence[tuple[int, int]], quorum: int) -> bool:
+        """Test whether there are too few GPUs for the smallest shares of a quorum, since no share spans two."""
+        if GPU_MILLI not in self._resources:
+            return False
+        resource = self._resources.index(GPU_MILLI)
+        shapes, pods = np.array(members).T
+        shares = np.sort(self._asked[shapes, resource].repeat(pods))[:quorum]
+        total = sum(size.room.item(resource) * (len(size.nodes) + size.on_offer) for size in self._sizes)
+        devices = total // MILLI_PER_GPU
+        for share in np.unique(shares[(shares > 0) & (shares < MILLI_PER_GPU)]).tolist():
+            if np.count_nonzero(shares >= share) > devices * (MILLI_PER_GPU // share):
+                return True
+        return False
 
     def _holds_together(self, members: Sequence[tuple[int, int]], quorum: int, node_limit: int) -> bool:
         """Test that a quorum of unequal pods has places, although they compete for them."""

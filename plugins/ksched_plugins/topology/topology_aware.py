@@ -210,11 +210,12 @@ class TopologyAware:
         """Place the most common kind of pod, and any others in the smallest domains around those that hold them all."""
         hierarchy, others = self._hierarchy, request.size - request.alike
         mode = self._args.unconstrained_mode if constraint.kind == "unconstrained" else self._args.mode
+        in_part: list[int] = []
         while True:
             assignment = Assignment(hierarchy, room, constraint)
             count = min(request.alike - request.alike % assignment.unit, assignment.capacity)
             if count < max(request.least - others, 1):
-                return []
+                return in_part if len(in_part) >= request.least else []
             by_node = assignment.place(count, mode)
             if not others:
                 return request.fit(by_node)
@@ -223,4 +224,6 @@ class TopologyAware:
             for level in range(hierarchy.lowest + 1, highest - 1, -1):
                 if len(rows := request.fit(hierarchy.around(level, chosen) * request.size)) >= count + others:
                     return rows
+                if assignment.unit == 1:  # a slice cannot start in part
+                    in_part = max(in_part, rows, key=len)
             room = room * ~hierarchy.around(highest, chosen)

@@ -86,10 +86,10 @@ def cores(*amounts, memory):
     ("pods", "nodes", "quorum", "started"),
     [
         (cores(3, 3, 1, memory=1), cores(4, 2, memory=8), 2, 2),  # the first pods are no quorum
-        (cores(4, 2, 1, 1, 1, 4, memory=1), cores(4, 2, memory=8), 3, 4),  # optional pods would take all places
+        (cores(1, 1, 2, 4, 4, memory=1), cores(4, 2, memory=8), 2, 3),  # optional pods would take all places
         (cores(1, 4, 2, 3, 3, memory=1), cores(5, 5, 3, memory=8), 5, 5),  # the scores scatter the small pods
         ([(1, 1), (2, 4), (4, 3), (3, 4), (2, 1)], [(8, 5), (4, 5), (3, 8)], 5, 5),  # the greedy order fails
-        ([(3, 1), (3, 1), (1, 7)], [(4, 8)], 2, 2),  # the two smallest do not fit together
+        ([(3, 1), (2, 2), (1, 7)], [(4, 8)], 2, 2),  # only one pair fits
     ],
 )
 def test_a_gang_that_fits_starts_at_once(tmp_path, monkeypatch, shortcut, pods, nodes, quorum, started):
@@ -117,3 +117,50 @@ def test_a_gang_starts_at_once_or_is_rejected(tmp_path, seed):
         assert (reason, started) == (None, quorum)
     else:
         assert (reason, started) == ("Rejected: the gang exceeds the empty cluster", 0)
+
+
+@pytest.mark.slow
+def test_a_gang_starts_in_part_within_a_topology(tmp_path):
+    policy = {"plugins": ["TopologyAware"], "args": {"TopologyAware": {"levels": ["node"], "preferred": "node"}}}
+    assert replay(tmp_path, cores(4, 4, 1, memory=1), cores(4, 4, memory=8), 2, policy=policy) == (None, 2)
+
+
+@pytest.mark.slow
+def test_a_policy_that_asks_once_for_a_start_gets_the_second_attempt(tmp_path):
+    source = """
+class Once:
+    name = "Once"
+
+    def __init__(self):
+        self.started = set()
+
+    def plan_jobs(self, plan, jobs, nodes):
+        for row, name in enumerate(jobs.name):
+            if name not in self.started and plan.start(row):
+                self.started.add(name)
+"""
+    (tmp_path / "once.py").write_text(source)
+    policy = {"plugins": ["once.py:Once"]}
+    assert replay(tmp_path, cores(2, 8, memory=1), cores(8, 4, memory=8), 2, policy=policy) == (None, 2)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("shares", "start"),
+    [([600, 600, 600], None), ([600, 600, 700], None), ([500] * 4, 0), ([300, 300, 700, 700], 0)],
+)
+def test_no_share_spans_two_gpus(tmp_path, shares, start):
+    gpu = {"workload_id": 0, "gpu_count": 1}
+    pods = [{**gpu, "index": at, "gpu_milli": share} for at, share in enumerate(shares)]
+    machines = [{"cpu_milli": 8000.0, "gpu_count": 2}]
+    make_trace(tmp_path, [*pods, {"workload_id": 1, "t_submit": S}], machines, gangs=True)
+    starts = columns(run_one(tmp_path, TIMED, policy="fcfs"), "jobs", "job", "t_start_us")
+    assert dict(starts) == {"w0": start, "w1": S}
+
+
+@pytest.mark.slow
+def test_the_first_pods_are_the_quorum_if_they_can_run(tmp_path):
+    pods = [{"workload_id": 0, "index": at, "cpu_milli": cpu} for at, cpu in enumerate([2000.0, 2000.0, 1000.0])]
+    make_trace(tmp_path, pods, [{"cpu_milli": 4000.0}], gangs=True, gang_min=2)
+    starts = columns(run_one(tmp_path, TIMED, policy="fcfs"), "replicas", "cpu_milli", "t_start_us")
+    assert sorted(starts) == [(1000, 10 * S), (2000, 0), (2000, 0)]

@@ -221,9 +221,9 @@ def test_a_shortage_counts_the_device_of_a_suspended_job():
         script.ask(replace, *gang("b", 1, 1, gpu_milli=600))
 
 
-def test_a_gang_of_unequal_pods_starts_those_that_fit():
+def test_a_gang_of_unequal_pods_stops_at_the_first_that_does_not_fit():
     script = Scripted(nodes(4))
-    assert script.ask(lambda plan, jobs: (plan.start(0), plan.sizes[0]), *gang("a", 1, 9, 1, least=1)) == (True, 2)
+    assert script.ask(lambda plan, jobs: (plan.start(0), plan.sizes[0]), *gang("a", 1, 9, 1, least=1)) == (True, 1)
 
 
 @pytest.mark.parametrize(("head_of_line", "started"), [(True, []), (False, [2])])
