@@ -94,12 +94,12 @@ def _solve(amounts: Int64Array, pods: Int64Array, least: int, capacities: Int64A
     resource_rows = 1 + len(pods) + np.arange(capacities.size).reshape(capacities.shape)
     rows = np.vstack([np.zeros_like(shapes), 1 + shapes, resource_rows[:, nodes]])
     shares = amounts[shapes].T / capacities[:, nodes].clip(1)  # bytes would dwarf the solver's tolerances
-    weights = np.vstack([np.ones((2, count)), shares]).astype(np.float64)
+    weights = np.vstack([np.ones((2, count)), shares])
     upper = np.concatenate([[least], pods, np.ones(capacities.size)])
     lower = np.zeros_like(upper)
     lower[0] = least
     columns = np.tile(np.arange(count), len(rows))
-    matrix = csc_array((weights.ravel(), (rows.ravel(), columns)), shape=(len(upper), count))
+    matrix = csc_array((weights.ravel(), (rows.ravel(), columns)), shape=(len(upper), count), dtype=np.float64)
     result = milp(
         np.zeros(count),
         integrality=np.ones_like(nodes),
