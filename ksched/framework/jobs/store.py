@@ -69,6 +69,8 @@ class Job:
     """The number of its own pods, including those that a start waits for."""
     submitted = 0
     """The submitted size of an elastic job that may run below it, else 0. ``shapes`` keeps that length."""
+    worker_shape: int | None = None
+    """That of the pods that are added to an elastic job, which copy its ``template``."""
     min_size = 1
     saved_s = 0.0
     """Its ``done_s`` when a job policy last stopped it."""
@@ -119,7 +121,8 @@ class Job:
 
     def shapes_at(self, size: int) -> list[int]:
         """Return the shapes of its pods at a size."""
-        return self.shapes[:size] + self.shapes[:1] * (size - len(self.shapes))
+        added = self.shapes[:1] if self.worker_shape is None else [self.worker_shape]
+        return self.shapes[:size] + added * (size - len(self.shapes))
 
     def missing_shapes(self) -> list[int]:
         """Return the shapes of the fewest pods with which it can start or grow."""
@@ -493,6 +496,8 @@ class JobStore:
         if job.nodes and not is_uniform:
             placed_first = [job.pods[uid] for uid in job.nodes | job.pods if uid not in job.workers]
             job.shapes = self.capacity.shapes_of(placed_first)
+        if job.curve and not is_uniform and job.worker_shape is None:
+            job.worker_shape = self.capacity.shape_of(job.template)
         if job.submitted and job.own >= job.min_size:
             job.shapes = job.shapes_at(max(job.submitted, job.own))
             job.min_size = job.template.gang_min

@@ -164,3 +164,11 @@ def test_the_first_pods_are_the_quorum_if_they_can_run(tmp_path):
     make_trace(tmp_path, pods, [{"cpu_milli": 4000.0}], gangs=True, gang_min=2)
     starts = columns(run_one(tmp_path, TIMED, policy="fcfs"), "replicas", "cpu_milli", "t_start_us")
     assert sorted(starts) == [(1000, 10 * S), (2000, 0), (2000, 0)]
+
+
+@pytest.mark.slow
+def test_a_plan_books_added_workers_as_copies_of_the_first_pod(tmp_path):
+    """After the first two pods, the small ones that are left have no room for such a copy."""
+    pods = [(4, 1), *cores(1, 1, 1, 1, memory=1)]
+    policy = {"plugins": ["TopologyAware"], "args": {"TopologyAware": {"levels": ["node"], "preferred": "node"}}}
+    assert replay(tmp_path, pods, [(5, 8)], 2, policy=policy, run_time={"scaling": {2: 1.8}}) == (None, 2)
