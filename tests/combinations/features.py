@@ -45,6 +45,7 @@ REFUSED_PAIRS = (
     # These policies need to see every pod of the cluster.
     *(("schedulers", policy) for policy in ("queue_order", "fairness", "backfill", "kueue", "job_policy")),
     ("schedulers", "topology_policy"),
+    ("schedulers", "consolidate"),
     ("signals", "draw_of_trace"),  # such a short trace is not resampled by whole days
     ("speed_signal", "draw_of_trace"),
     ("run_time_matrix", "catalogue"),  # no column of the matrix is for such a machine
@@ -814,6 +815,8 @@ def memory_limits(s, rng):
             job.memory_limit = 1.5
             job.usage[0][-2:-1] = [(time, cpu, 2) for time, cpu, _ in job.usage[0][-2:-1]]
             s.may_thrash = True
+            if job.is_service:  # its container waits on the node for each restart
+                s.speeds = (0, s.speeds[1])
 
 
 @feature(0.4, needs="usage")
@@ -853,13 +856,14 @@ def late_beginning(s, rng):
 
 @feature(0.18)
 def run_time_model(s, rng):
-    model, s.speeds = rng.choice(
+    model, (slowest, fastest) = rng.choice(
         [
             ({"factors": {"r0": 2, "r1": 0.5}, "label": RACK}, (0.5, 2)),
             ({"neighbours": {"slowdown": 1, "by": "requests"}}, (0.5, 1)),
             ({"overload": True}, (0.05, 1)),
         ]
     )
+    s.speeds = (s.speeds[0] * slowest, s.speeds[1] * fastest)
     s.configure(run_time=model | {"gangs": rng.choice(["each", "lockstep"])})
 
 

@@ -119,9 +119,19 @@ def quotas(run: Observed):
         for queues, limit in limits.items():
             for time in run.instants:
                 pods = [pod for pod in run.holding(time) if pod["node"].startswith("spot") == is_spot]
+                pods = [pod for pod in pods if not _is_replaced_after_a_fault(run, pod, time)]
                 held = sum(pod["cpu_milli"] for pod in pods if queue_of[pod["workload"]] in queues) / 1000
                 if held > limit:
                     yield f"{'+'.join(queues)} holds {held} {'spot ' * is_spot}CPUs of {limit} at {time / US} s"
+
+
+def _is_replaced_after_a_fault(run: Observed, pod: dict, time: int) -> bool:
+    """Tell whether a pod has passed its quota on, and holds its node only because the kubelet cannot end it."""
+    begun = [fault for fault in run.tables.get("faults", ()) if fault["t_begin_us"] <= time]
+    if not any(pod["node"] in (fault["nodes"] or ()) for fault in begun):
+        return False
+    same = [one for one in run.tables["pods"] if (one["job"], one["replica"]) == (pod["job"], pod["replica"])]
+    return any(pod["t_create_us"] < one["t_create_us"] <= time for one in same)
 
 
 def gangs(run: Observed):
@@ -217,6 +227,9 @@ def _feasible(run: Observed, job: Job) -> bool:
     if job.gang_min > 1 and run.scenario.has("no_gang_plugin") and "job_events" in run.tables:
         # Nothing stops the remaining members of a lost gang, and job policies admit only a quorum.
         refused |= run.jobs.get(job.name, {}).get("state") in LOST
+    if run.scenario.has("set_requests"):  # as with the real VPA, a recommendation may exceed every node
+        largest = max(node["cpu_milli"] for node in run.tables["nodes"])
+        refused |= any(pod["cpu_milli"] > largest for pod in run.pods(job))
     needed = (other for other in run.scenario.jobs if other.name in job.after)
     return job.feasible and not refused and all(_feasible(run, other) for other in needed)
 

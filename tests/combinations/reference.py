@@ -158,6 +158,8 @@ def _is_fatal(scenario: Scenario, pod: dict) -> bool:
     """Tell whether a pod was stopped in a way after which nothing replaces it."""
     returns = scenario.has("checkpoints", "on_preemption", "recorded_autoscaler")
     preempted = pod["outcome"] == "preempted" and not returns
+    if pod["reason"] == "Evicted" and any(job.is_service and job.name == pod["workload"] for job in scenario.jobs):
+        return False
     out_of_memory = pod["reason"] in ("Evicted", "OOMKilled") and scenario.has("memory_pressure", "memory_limits")
     return scenario.has("bare_pods") and (preempted or out_of_memory)
 
@@ -378,5 +380,8 @@ def _resource_metrics(run: Observed, resource: str) -> dict[tuple[str, str], flo
     expected = {("allocation_mean", resource): mean, ("allocation_max", resource): peak}
     if resource != "memory":
         expected["goodput", resource] = 100 * sum(job[f"useful_{resource}_s"] for job in run.jobs.values()) / offered_s
+    # Reports withhold it if no run reached a fault.
+    missed_faults = "faults" in run.scenario.cluster and not run.tables.get("faults")
+    if resource != "memory" and not missed_faults:
         expected["wasted_work", resource] = sum(job[f"wasted_{resource}_s"] for job in run.jobs.values()) / 3600
     return expected

@@ -149,7 +149,8 @@ def test_metrics_are_computed_for_a_run_that_never_had_a_node():
 
 
 @pytest.mark.parametrize(
-    "features", ["fifo drf", "topology kubernetes_1_35", "schedulers kueue", "rollout several_tables"]
+    "features",
+    ["fifo drf", "topology kubernetes_1_35", "schedulers kueue", "schedulers consolidate", "rollout several_tables"],
 )
 def test_an_unsupported_pair_is_refused_before_the_run(features):
     assert check(draw_scenario(0, features.split())) == Outcome(refused=True)
