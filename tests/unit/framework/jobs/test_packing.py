@@ -147,11 +147,11 @@ class Once:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("shares", "start"),
-    [([600, 600, 600], None), ([600, 600, 700], None), ([500] * 4, 0), ([300, 300, 700, 700], 0)],
+    [([600, 600, 600], None), ([600, 600, 700], None), ([500] * 4, 0), ([300, 300, 700, 700], 0), ([0, 600, 600], 0)],
 )
 def test_no_share_spans_two_gpus(tmp_path, shares, start):
-    gpu = {"workload_id": 0, "gpu_count": 1}
-    pods = [{**gpu, "index": at, "gpu_milli": share} for at, share in enumerate(shares)]
+    gpus = [{"gpu_count": int(share > 0), "gpu_milli": share} for share in shares]
+    pods = [{"workload_id": 0, "index": at, **gpu} for at, gpu in enumerate(gpus)]
     machines = [{"cpu_milli": 8000.0, "gpu_count": 2}]
     make_trace(tmp_path, [*pods, {"workload_id": 1, "t_submit": S}], machines, gangs=True)
     starts = columns(run_one(tmp_path, TIMED, policy="fcfs"), "jobs", "job", "t_start_us")
