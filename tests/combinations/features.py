@@ -815,8 +815,6 @@ def memory_limits(s, rng):
             job.memory_limit = 1.5
             job.usage[0][-2:-1] = [(time, cpu, 2) for time, cpu, _ in job.usage[0][-2:-1]]
             s.may_thrash = True
-            if job.is_service:  # its container waits on the node for each restart
-                s.speeds = (0, s.speeds[1])
 
 
 @feature(0.4, needs="usage")

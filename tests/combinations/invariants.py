@@ -99,6 +99,8 @@ def work(run: Observed):
             # A binding may race with the removal of its node; the pod then stays until it is garbage-collected.
             orphaned = max(min(end_of(pod), run.end_us) - (removed.get(pod["node"]) or math.inf), 0) / US
             least, most = (held - orphaned - run.scenario.lag) * slowest, held * fastest
+            if job.is_service and job.memory_limit:  # its container waits on the node for each restart
+                least = 0
             if min(pod["useful_s"], pod["wasted_s"]) < 0 or not least - TOLERANCE_S <= done <= most + TOLERANCE_S:
                 yield f"{pod['pod']} did {pod['useful_s']} + {pod['wasted_s']} s of work in {held} s"
             if pod["t_finished_us"] is not None and (job.is_service or pod["outcome"] in INTERRUPTED):
@@ -119,19 +121,20 @@ def quotas(run: Observed):
         for queues, limit in limits.items():
             for time in run.instants:
                 pods = [pod for pod in run.holding(time) if pod["node"].startswith("spot") == is_spot]
-                pods = [pod for pod in pods if not _is_replaced_after_a_fault(run, pod, time)]
+                pods = [pod for pod in pods if not _is_replaced_during_a_fault(run, pod, time)]
                 held = sum(pod["cpu_milli"] for pod in pods if queue_of[pod["workload"]] in queues) / 1000
                 if held > limit:
                     yield f"{'+'.join(queues)} holds {held} {'spot ' * is_spot}CPUs of {limit} at {time / US} s"
 
 
-def _is_replaced_after_a_fault(run: Observed, pod: dict, time: int) -> bool:
+def _is_replaced_during_a_fault(run: Observed, pod: dict, time: int) -> bool:
     """Tell whether a pod has passed its quota on, and holds its node only because the kubelet cannot end it."""
-    begun = [fault for fault in run.tables.get("faults", ()) if fault["t_begin_us"] <= time]
-    if not any(pod["node"] in (fault["nodes"] or ()) for fault in begun):
+    lag = run.scenario.lag * US
+    lasting = [fault for fault in run.tables.get("faults", ()) if fault["t_begin_us"] <= time < end_of(fault) + lag]
+    if not any(pod["node"] in (fault["nodes"] or ()) for fault in lasting):
         return False
-    same = [one for one in run.tables["pods"] if (one["job"], one["replica"]) == (pod["job"], pod["replica"])]
-    return any(pod["t_create_us"] < one["t_create_us"] <= time for one in same)
+    job = next(job for job in run.scenario.jobs if job.name == pod["workload"])
+    return any(pod["t_create_us"] < one["t_create_us"] <= time for one in run.pods(job, pod["replica"]))
 
 
 def gangs(run: Observed):

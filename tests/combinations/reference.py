@@ -380,8 +380,8 @@ def _resource_metrics(run: Observed, resource: str) -> dict[tuple[str, str], flo
     expected = {("allocation_mean", resource): mean, ("allocation_max", resource): peak}
     if resource != "memory":
         expected["goodput", resource] = 100 * sum(job[f"useful_{resource}_s"] for job in run.jobs.values()) / offered_s
-    # Reports withhold it if no run reached a fault.
-    missed_faults = "faults" in run.scenario.cluster and not run.tables.get("faults")
-    if resource != "memory" and not missed_faults:
-        expected["wasted_work", resource] = sum(job[f"wasted_{resource}_s"] for job in run.jobs.values()) / 3600
+        # Reports withhold it if no run reached a fault. Where it has a value, that must be right.
+        missed_faults = "faults" in run.scenario.cluster and not run.tables.get("faults")
+        if not missed_faults or run.metrics.get(("wasted_work", resource)) is not None:
+            expected["wasted_work", resource] = sum(job[f"wasted_{resource}_s"] for job in run.jobs.values()) / 3600
     return expected
