@@ -157,8 +157,8 @@ def _write_plan(plan: PoolCapacity, folder: Path) -> None:
 def _write_files(folder: Path, files: Mapping[str, str]) -> dict[str, str]:
     """Replace the files of the last result, whose script must not be run. Return their paths for messages."""
     own = OwnFiles(folder, "capacity", _unlisted_files)
-    paths = own.replace({name: text.encode() for name, text in files.items()})
-    return {name: short_path(path) for name, path in paths.items()}
+    own.replace({name: text.encode() for name, text in files.items()})
+    return {name: short_path(folder / name) for name in files}
 
 
 def _unlisted_files(folder: Path) -> Iterator[Path]:

@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from ksched.cli.options import DataFolder, ExperimentFile, TableOrJson
+from ksched.cli.options import DataFolder, ExperimentFile, RunCode, TableOrJson
 from ksched.errors import InputError
 
 
@@ -29,6 +29,7 @@ def diff(
     experiment: ExperimentFile = None,
     data: DataFolder = None,
     output: TableOrJson = "table",
+    run_code: RunCode = None,
 ) -> None:
     """Show where two runs of a workload diverge, how each policy scored the nodes, and the affected pods."""
     from ksched.common.result_directory.axes import axis_values
@@ -41,10 +42,10 @@ def diff(
             hint="for example: ksched diff results/quickstart --a policy=default --b policy=free-memory",
         )
     if run_b is not None:
-        found = compare_runs(run_a, run_b, count=count, experiment=experiment, data=data)
+        found = compare_runs(run_a, run_b, count=count, experiment=experiment, data=data, run_code=run_code)
     else:
         sides = [dict(axis_values(side or (), where="--a/--b")) for side in (a, b)]
-        found = compare_runs(*sides, results=run_a, count=count, experiment=experiment, data=data)
+        found = compare_runs(*sides, results=run_a, count=count, experiment=experiment, data=data, run_code=run_code)
     if output == "json":
         typer.echo(json.dumps(found.to_json(), indent=2))
         return

@@ -11,7 +11,16 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from ksched.cli.options import DataFolder, ExperimentFile, KubernetesOption, ProfileOption, RunAxes, RunId, TableOrJson
+from ksched.cli.options import (
+    DataFolder,
+    ExperimentFile,
+    KubernetesOption,
+    ProfileOption,
+    RunAxes,
+    RunCode,
+    RunId,
+    TableOrJson,
+)
 from ksched.common.garbage import lasting_objects
 from ksched.errors import InputError
 
@@ -63,6 +72,7 @@ def explain(
     ] = None,
     limit: Annotated[int, typer.Option(min=1, help="Maximum number of nodes per list.")] = _NODES_LISTED,
     output: TableOrJson = "table",
+    run_code: RunCode = None,
 ) -> None:
     """Explain a pod's placement: the filter that rejected each node, and every plugin's scores.
 
@@ -92,6 +102,7 @@ def explain(
             only=only or (),
             experiment=experiment,
             data=data,
+            run_code=run_code,
             fit_on=node or (),
         )
     else:
@@ -231,13 +242,14 @@ def life(
     data: DataFolder = None,
     limit: Annotated[int, typer.Option(min=2, help="Maximum number of lines; the middle is omitted.")] = 60,
     output: TableOrJson = "table",
+    run_code: RunCode = None,
 ) -> None:
     """Show a pod's timeline across the api-server, scheduling queue, scheduler and kubelet."""
     from ksched.experiments.inspection.life import life as life_of
 
     if not pod:
         raise InputError("which pod?", where="--pod", hint="for example --pod default/web-0")
-    found = life_of(results, pod, run, only=only or (), experiment=experiment, data=data)
+    found = life_of(results, pod, run, only=only or (), experiment=experiment, data=data, run_code=run_code)
     if output == "json":
         events = found.table.to_dict("records")
         typer.echo(json.dumps({"pod": found.pod, "run": found.run, "events": events, "notes": found.notes}, indent=2))

@@ -9,6 +9,7 @@ from typing import Annotated
 import typer
 
 from ksched.common.files import staging_folder
+from ksched.common.ownership import entry_names, visible_entries
 from ksched.common.shell import quoted
 from ksched.errors import InputError
 
@@ -19,8 +20,12 @@ def init(
     directory: Annotated[Path, typer.Argument(help="Output directory; must be new or empty.")] = Path("quickstart"),
 ) -> None:
     """Create a starter project: the quickstart, a sample trace and recording, and a policy template."""
-    if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
-        raise InputError("is not an empty directory", where=str(directory), hint="choose a new directory")
+    hint = "choose a new directory"
+    if directory.exists() and not directory.is_dir():
+        raise InputError("is not an empty directory", where=str(directory), hint=hint)
+    if entries := visible_entries(directory):
+        problem = f"is not an empty directory: it holds {entry_names(directory, entries)}"
+        raise InputError(problem, where=str(directory), hint=hint)
     # An existing directory is filled and not replaced, since it may be the working directory of the user's shell.
     is_new = not directory.exists()
     try:

@@ -43,6 +43,13 @@ RunAxes = Annotated[
 ExperimentFile = Annotated[
     Path | None, typer.Option(metavar="FILE", help="The experiment file of the results, if it was moved.")
 ]
+RunCode = Annotated[
+    bool | None,
+    typer.Option(
+        help="Run the policies, models and metrics that the results name. Your consent is remembered.",
+        show_default="only if the results are where they were written",
+    ),
+]
 DataFolder = Annotated[Path | None, typer.Option(envvar="KSCHED_DATA", help="Folder of traces that are not built in.")]
 
 # Options of the trace commands.
@@ -50,7 +57,12 @@ TraceName = Annotated[str, typer.Argument(metavar="TRACE", help="A directory, or
 RawData = Annotated[
     Path | None, typer.Option("--data", metavar="DIR", help="Folder with raw public traces; default: $KSCHED_DATA.")
 ]
-Force = Annotated[bool, typer.Option("--force", help="Replace the trace in the output folder. Other files stay.")]
+Force = Annotated[
+    bool,
+    typer.Option(
+        "--force", help="Replace the trace in the output folder. Other files stay, and edited ones move aside."
+    ),
+]
 Verbose = Annotated[
     bool, typer.Option("--verbose", "-v", help="Print all warnings and main metrics, and the policies.")
 ]

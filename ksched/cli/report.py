@@ -2,22 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping
-from dataclasses import replace
+from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 from rich.text import Text
 
-from ksched.cli.options import Verbose
+from ksched.cli.options import RunCode, Verbose
 from ksched.common.plugin_warnings import any_printed
 from ksched.common.terminal import Console
 from ksched.errors import InputError, PluginError
 
 if TYPE_CHECKING:
     from ksched.experiments.sweep import Sweep
-    from ksched.report import Comparison, Results
+    from ksched.report import Comparison
     from ksched.report.cache import Printed
 
 _MIN_WIDTH = 60
@@ -49,13 +48,7 @@ def report(
         float | None, typer.Option(metavar="INCHES", help="Width of the figure files.", show_default="3.33, one column")
     ] = None,
     verbose: Verbose = False,
-    run_code: Annotated[
-        bool | None,
-        typer.Option(
-            help="Run the custom metrics that DIR names, and its policies to find first divergences.",
-            show_default="yes; if DIR has moved, list them first and ask on a terminal",
-        ),
-    ] = None,
+    run_code: RunCode = None,
     details: Annotated[
         list[str] | None,
         typer.Option(
@@ -67,7 +60,6 @@ def report(
 ) -> None:
     """Write DIR/report: one HTML file that opens offline, tables as Parquet and CSV, figures as SVG and PDF."""
     from ksched.common.result_directory.axes import axis_filter
-    from ksched.common.result_directory.named_code import may_run
     from ksched.report import find_metric, open_results, write_report
     from ksched.report.analysis.comparison import compare_for_report
     from ksched.report.analysis.divergence import FILE as DIVERGENCE_FILE
@@ -75,19 +67,17 @@ def report(
     from ksched.report.charts.printing import COLUMN_WIDTH, check_width
     from ksched.report.data.measurements import Measurements
     from ksched.report.export.published import compare_with
-    from ksched.report.own_report import PAGE
     from ksched.report.page.terminal import divergence_lines
 
     inches = COLUMN_WIDTH if figure_width is None else figure_width
     check_width(inches)
     own = [find_metric(reference, where="--metric") for reference in metric or ()]
-    results = open_results(directory)
+    results = open_results(directory, run_code=run_code)
     is_wanted = axis_filter(results.axes, details or (), "--details")
     lacks_divergences = bool(details or figures) and not (directory / DIVERGENCE_FILE).is_file()
     simulates = baseline is not None or bool(details) or lacks_divergences
-    run_code = may_run(directory, _named_code(results, simulates=simulates), run_code)
     with Console(stderr=True).status("reading results"):
-        measurements = Measurements(replace(results, _run_code=run_code))
+        measurements = Measurements(results)
         comparison = compare_for_report(measurements.results, baseline=baseline, metrics=own)
         _describe_policies(comparison)
         beside = compare_with(comparison, published) if published is not None else None
@@ -121,7 +111,7 @@ def report(
     _raise_failed_metrics(comparison)
     has_defaults = baseline is None and published is None and figure_width is None and figures is not False
     is_plain = has_defaults and not (own or verbose or details)
-    if is_plain and page.name == PAGE and not any_printed() and is_cacheable(comparison.results.experiment):
+    if is_plain and not any_printed() and is_cacheable(comparison.results.experiment):
         store_summary(directory, printed._replace(has_all_details=bool(detailed)))
 
 
@@ -179,7 +169,7 @@ def report_if_changed(
     _print_page(page)
     _raise_failed_metrics(comparison)
     # This summary leaves out the warnings that were printed before it, which a later command has to show.
-    if not verbose and page.name == PAGE and not any_printed() and is_cacheable(comparison.results.experiment):
+    if not verbose and not any_printed() and is_cacheable(comparison.results.experiment):
         store_summary(directory, printed._replace(has_all_details=details))
 
 
@@ -197,18 +187,6 @@ def report_unfinished(directory: Path) -> None:
         _describe_policies(comparison)
         _print_table(comparison, verbose=False)
         _print_page(write_report(directory, comparison=comparison, figures=False, divergence=[], details=()))
-
-
-def _named_code(results: Results, *, simulates: bool) -> Iterator[str]:
-    """Name the code that the report loads, so that one question covers all of it."""
-    from ksched.common.result_directory.named_code import simulation_code
-    from ksched.report.analysis.primary import code_of
-
-    yield from code_of(results)
-    if simulates:
-        from ksched.experiments.inspection.specs import experiment_files
-
-        yield from simulation_code(results.directory, [file.parent for file in experiment_files(results.directory)])
 
 
 def _describe_policies(comparison: Comparison) -> None:
@@ -248,14 +226,17 @@ def _print_page(page: Path) -> None:
 
 
 def _divergence(
-    comparison: Comparison, baseline: str | None, is_wanted: Callable[[Mapping[str, str]], bool] | None, run_code: bool
+    comparison: Comparison,
+    baseline: str | None,
+    is_wanted: Callable[[Mapping[str, str]], bool] | None,
+    run_code: bool | None,
 ) -> list[dict[str, Any]] | None:
     """Find the first divergences in the wanted cells, or in all. None leaves the report with those that are stored."""
     from ksched.experiments.inspection.divergence import divergences, some_divergences
 
     directory = comparison.results.directory
     omitted = f"divergence from {comparison.baseline} omitted"
-    if not run_code:
+    if run_code is False:
         Console(stderr=True).print(f"{omitted}: finding it would run the policies")
         return None
     reference = None if baseline is None else {comparison.compared[0]: baseline}

@@ -15,7 +15,7 @@ from ksched.common.files import replacing
 from ksched.errors import InputError
 
 _LIBRARIES = ("numpy", "pandas", "pyarrow", "scipy")
-_CHECKSUM_LINE = re.compile(b"[0-9a-f]{64}\n")
+_CHECKSUM_LINE = re.compile(b"[0-9a-f]{64}\r?\n")
 
 
 def read_cached(path: Path, version: str) -> bytes | None:

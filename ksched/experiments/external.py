@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from ksched.common.files import file_sha256
+from ksched.common.foreign_code import require_consent
 from ksched.errors import InputError
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.runs.feature import Setup
@@ -34,6 +35,7 @@ def external_scheduler(
     if missing := [name for name in ("uvicorn", "starlette", "cryptography") if find_spec(name) is None]:
         raise InputError(f"{missing[0]} is not installed", where=where, hint="pip install 'ksched[serve]'")
     command = _words(fragment.command or "", where)
+    require_consent(f"the program {command[0]}")
     program = shutil.which(folder / command[0] if "/" in command[0] else command[0])
     if program is None:
         raise InputError(

@@ -46,7 +46,7 @@ from ksched.common.nouns import did_you_mean
 from ksched.common.options import Options
 from ksched.common.power import EnergyOptions
 from ksched.common.result_directory.axes import check_axis, check_value, first_as_baseline
-from ksched.common.result_directory.layout import EXPORTS, RUN_COLUMNS
+from ksched.common.result_directory.layout import EXPORTS, RUN_COLUMNS, ResultDirectory
 from ksched.errors import InputError, nearest
 from ksched.experiments.table_replicates import listed_tables, shared_name
 from ksched.experiments.tune_keys import TuneKeys
@@ -222,6 +222,11 @@ class ExperimentKeys(Options):
 
 
 FILE = "experiment.yaml"
+
+
+def is_stored_experiment(file: Path) -> bool:
+    """Return whether a file is the experiment of a result directory."""
+    return file.name == FILE and ResultDirectory(file.parent).holds_results()
 
 
 def read_experiment_file(file: Path) -> Experiment:

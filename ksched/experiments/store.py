@@ -20,8 +20,9 @@ from typing import Any
 import pyarrow as pa
 
 from ksched.common.files import file_sha256, read_json, replacing, staging_folder
-from ksched.common.ownership import OwnFiles, remove_files, starts_with
+from ksched.common.ownership import OwnFiles, entry_names, remove_files, starts_with, visible_entries
 from ksched.common.result_directory.axes import axis_columns, result_columns
+from ksched.common.result_directory.consent import own_origin
 from ksched.common.result_directory.layout import (
     INPUTS,
     ORIGIN,
@@ -33,7 +34,6 @@ from ksched.common.result_directory.layout import (
     ResultDirectory,
     is_run,
 )
-from ksched.common.result_directory.named_code import place_of
 from ksched.errors import InputError
 from ksched.experiments.reuse import USED
 from ksched.runs.recording.columns import TableFile, write_table
@@ -47,6 +47,7 @@ except ImportError:  # Windows has no flock; the atomic rename alone keeps resul
 RUN, RUN_ID, STATUS = "run", "run_id", "status"
 _DERIVED = ("divergence.json", "until.json", POLICIES_FILE)
 _PART = "part-0.parquet"
+_PARQUET = b"PAR1"
 _INDEX = "runs.parquet"
 _EXPERIMENT = "experiment.yaml"
 _FOLDERS = ("runs", "timing", "locks", "partial")
@@ -68,21 +69,27 @@ class ResultStore(ResultDirectory):
     """A result directory opened for writing. Cheap to pickle."""
 
     @classmethod
-    def create(cls, root: Path, *, experiment: str, plan: Mapping[str, Any], source: str) -> ResultStore:
+    def create(
+        cls, root: Path, *, experiment: str, plan: Mapping[str, Any], source: str, source_file: Path | None = None
+    ) -> ResultStore:
         """Make or reopen the directory for ``experiment`` and write its plan and its experiment file.
 
-        Raises InputError when it belongs to another experiment or an older schema, or cannot be written.
+        ``source`` is the text of that file, and ``source_file`` the file from which the experiment was read.
+        Raises InputError when the directory belongs to another experiment or an older schema, or cannot be written.
         """
         store = cls(root)
         store._make_folders(experiment)
         own = OwnFiles(store.root, "experiment", lambda folder: [folder / _EXPERIMENT])
         path = store.root / _EXPERIMENT
-        if own.belongs_to_user(_EXPERIMENT) and not (path.is_file() and path.read_bytes() == source.encode()):
+        # Moving an input aside would change what the same command does next time.
+        is_edited_input = source_file is not None and bool(own.edited()) and source_file.resolve() == path.resolve()
+        if is_edited_input and path.read_text("utf-8-sig").splitlines() != source.splitlines():
             hint = "move it out of the result directory, and run it from there"
             raise InputError("has your edits, which this run would overwrite", where=str(path), hint=hint)
         # The plan comes first, since it shows other processes whose directory this is.
         store.write(store.plan_file, pretty_json(plan))
-        own.replace({_EXPERIMENT: source.encode()})
+        if not is_edited_input:
+            own.replace({_EXPERIMENT: source.encode()})
         return store
 
     def _make_folders(self, experiment: str) -> None:
@@ -123,13 +130,13 @@ class ResultStore(ResultDirectory):
         """Raise InputError unless the directory is new, or holds results of this experiment."""
         if self.root.exists() and not self.root.is_dir():
             raise InputError("this is not a directory", where=str(self.root), hint="choose another with -o DIR")
-        if self._holds_other_files() and not self.holds_results():
-            problem = "this directory holds other files and no results"
+        if (others := self._other_files()) and not self.holds_results():
+            problem = f"this directory holds other files and no results: {entry_names(self.root, others)}"
             raise InputError(problem, where=str(self.root), hint=_OTHER_DIRECTORY)
         for name in _KEYS:
             _require_replaceable(self.root / name)
         index = self.tables / _INDEX
-        if index.is_file() and not (_is_torn(index) or starts_with(index, b"PAR1")):
+        if index.is_file() and not (_is_torn(index) or starts_with(index, _PARQUET)):
             raise _name_in_use(index)
         plan = self.plan()
         if not plan:
@@ -147,13 +154,15 @@ class ResultStore(ResultDirectory):
                 hint="choose another directory with -o DIR, or read them with the ksched that wrote them",
             )
 
-    def _holds_other_files(self) -> bool:
-        for path in self.root.glob("*"):
+    def _other_files(self) -> list[Path]:
+        """List what ksched does not put into a directory before its plan."""
+        others = []
+        for path in visible_entries(self.root):
             if not (path.is_dir() and path.name in (INPUTS, *_FOLDERS)):
-                return True
-            if path.name != INPUTS and any(path.iterdir()) and not (self.root / _MARKER).exists():
-                return True
-        return False
+                others.append(path)
+            elif path.name != INPUTS and not (self.root / _MARKER).exists():
+                others += visible_entries(path)
+        return others
 
     @contextmanager
     def claim(self, run_id: str) -> Iterator[None]:
@@ -222,8 +231,7 @@ class ResultStore(ResultDirectory):
     def write_origin(self, experiment: Path, data: Path | None) -> None:
         """Record the locations of the experiment file, of the data folder and of this directory."""
         places = {"experiment": str(experiment.resolve()), "data": None if data is None else str(data.resolve())}
-        places |= {"root": str(self.root.resolve()), "place": place_of(self.root)}
-        self.write(self.root / ORIGIN, pretty_json(places))
+        self.write(self.root / ORIGIN, pretty_json(places | own_origin(self)))
 
     def write(self, path: Path, data: bytes) -> None:
         """Replace a file of this directory in one step, so that a reader sees the old content or the new."""
@@ -390,7 +398,8 @@ def _update_parts(store: ResultStore, table: str, run_ids: Sequence[str]) -> Non
     present = set(filter(_PARTITION.fullmatch, os.listdir(folder)))
     remove_files(folder, [f"{name}/{_PART}" for name in present.difference(wanted)])
     for name, run_id in sorted(wanted.items()):
-        if name not in present or not os.path.exists(os.path.join(folder, name, _PART)):
+        # Where git cannot check out a link, it leaves a small file with the link's target.
+        if name not in present or not starts_with(folder / name / _PART, _PARQUET):
             _link(folder / name / _PART, store.run_folder(run_id) / f"{table}.parquet")
 
 

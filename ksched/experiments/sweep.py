@@ -139,7 +139,13 @@ def reserved_for(plan: Plan, output: Path | str | None) -> AbstractContextManage
 def create_store(plan: Plan, root: Path) -> ResultStore:
     """Make or reopen the result directory of a plan."""
     experiment = plan.experiment
-    store = ResultStore.create(root, experiment=experiment.name, plan=plan.to_json(), source=experiment.document.text)
+    store = ResultStore.create(
+        root,
+        experiment=experiment.name,
+        plan=plan.to_json(),
+        source=experiment.document.text,
+        source_file=experiment.path,
+    )
     store.write_origin(experiment.path, plan.selected[0].data)
     return store
 

@@ -80,7 +80,7 @@ class Episodes:
                     where=str(path),
                     hint='choose among its runs: policy="default", only=["trace=monday"]',
                 )
-            planner = Planner(given_experiment(path), data=data)
+            planner = Planner(given_experiment(path, data=data), data=data)
             if policy is not None or not any(one.startswith("policy=") for one in chosen):
                 chosen.append(f"policy={policy or planner.experiment.axes['policy'].names[0]}")
         else:

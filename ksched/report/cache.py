@@ -17,7 +17,7 @@ from ksched.common.cache_files import cached_text, code_digest, read_cached, wri
 from ksched.common.entry_points import installed
 from ksched.common.result_directory.layout import POLICIES_FILE
 from ksched.report.metrics.registry import ENTRY_POINT_GROUP
-from ksched.report.own_report import PAGE, own_report
+from ksched.report.own_report import own_report
 
 FILE = "summary.cache"
 _OF_RESULTS = ("experiment.yaml", "plan.json", "until.json", "divergence.json", POLICIES_FILE)
@@ -40,7 +40,9 @@ def store_summary(directory: Path, printed: Printed) -> None:
 def load_summary(directory: Path) -> Printed | None:
     """Return the cached report's terminal output, or None if the report is stale."""
     content = read_cached(directory / FILE, _digest(directory))
-    return None if content is None else Printed(*json.loads(content))
+    if content is None or not own_report(directory / "report").is_intact():
+        return None
+    return Printed(*json.loads(content))
 
 
 def is_cacheable(experiment: Mapping[str, Any]) -> bool:
@@ -54,7 +56,7 @@ def _digest(directory: Path) -> str:
     found = hashlib.sha256(code_digest().encode())
     runs = sorted((directory / "runs").glob("*/run.json"))
     report = own_report(directory / "report")
-    for path in (*(directory / name for name in _OF_RESULTS), *runs, report.list_file, report.folder / PAGE):
+    for path in (*(directory / name for name in _OF_RESULTS), *runs, report.list_file):
         content = path.read_bytes() if path.is_file() else b""
         found.update(f"{path.parent.name}/{path.name} {len(content)}\n".encode() + content)
     found.update(importlib.metadata.version("vl-convert-python").encode())

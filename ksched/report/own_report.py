@@ -29,5 +29,6 @@ def _unlisted_files(folder: Path) -> Iterator[Path]:
             if file.with_suffix(other_suffix).is_file():
                 yield file
                 yield file.with_suffix(other_suffix)
+    yield from folder.glob("page-tables/*.csv")
     yield from folder.glob("requests/*/requests.csv")
     yield from folder.glob("requests/**/[0-9][0-9][0-9]-*.yaml")

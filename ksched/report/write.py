@@ -41,10 +41,11 @@ def write_report(
     details: Collection[str] | None = None,
     output: Path | str | None = None,
 ) -> Path:
-    """Write the folder ``report`` of a result directory, reproducibly. Files that you added or edited there stay.
+    """Write the folder ``report`` of a result directory, reproducibly.
 
     It holds ``index.html``, ``statistics.html``, ``tables/*.parquet`` and ``.csv``, ``tables/main.tex``, and
     ``figures/*.svg`` and ``.pdf``. CSV text that a spreadsheet would evaluate is escaped with an apostrophe.
+    Files that you added there stay, and those that you edited move to the subfolder ``earlier``.
 
     Args:
         directory: The result directory.
@@ -85,7 +86,9 @@ def write_report(
     files["tables/main.tex"] = main_table(comparison).encode()
     for section in chain(*parts.values()):
         files |= {name: text.encode() for name, text in section.files.items()}
-    return own_report(Path(output or directory / "report")).replace(files)[PAGE]
+    folder = Path(output or directory / "report")
+    own_report(folder).replace(files)
+    return folder / PAGE
 
 
 def _detailed_workloads(comparison: Comparison, names: Collection[str] | None) -> Sequence[str]:

@@ -113,7 +113,7 @@ def capacity(
         if keys or nodes is not None:
             raise InputError(f"set {next(iter(keys), 'nodes')} in the experiment file", where=str(policies))
         path = Path(policies)
-        experiment = given_experiment(path) if is_experiment_file(path) else load_experiment(path)
+        experiment = given_experiment(path, data=data) if is_experiment_file(path) else load_experiment(path)
     else:
         keys, inputs = {"name": "capacity", **keys}, Inputs(None if output is None else Path(output) / INPUTS)
         experiment = inline_experiment(policies, workload, nodes, metrics, inputs, keys, _CALLER)

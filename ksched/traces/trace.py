@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 import json
-import os
 from collections.abc import Callable, Mapping
 from functools import lru_cache, wraps
 from pathlib import Path
@@ -17,8 +16,8 @@ import pyarrow.parquet as pq
 
 from ksched.common.documents import described, read_document, validated
 from ksched.common.encoding import printable
-from ksched.common.files import read_json, staging_folder
-from ksched.common.ownership import remove_files
+from ksched.common.files import read_json
+from ksched.common.ownership import OwnFiles, entry_names, visible_entries
 from ksched.errors import InputError
 from ksched.traces.migrations import migrated_manifest
 from ksched.traces.schema import REQUIRED, TABLES, Manifest, TableSchema
@@ -293,21 +292,24 @@ def require_free(directory: Path, *, force: bool) -> None:
     """Raise InputError unless a trace may be written to this directory."""
     if directory.exists() and not directory.is_dir():
         raise InputError("is not a directory", where=str(directory))
-    if directory.is_dir() and any(directory.iterdir()) and not force:
-        raise InputError("exists and is not empty", where=str(directory), hint="--force replaces the trace in it")
+    entries = visible_entries(directory)
+    if entries and not force:
+        problem = f"exists and is not empty: it holds {entry_names(directory, entries)}"
+        raise InputError(problem, where=str(directory), hint="--force replaces the trace in it")
     # Any file with the name of a table would be read as a part of the trace.
-    for name in sorted({MANIFEST, *(f"{table}.parquet" for table in TABLES)} - _own_files(directory)):
-        if os.path.lexists(directory / name):
-            hint = "move it, or choose another directory"
-            raise InputError("is no part of a trace, which needs its name", where=str(directory / name), hint=hint)
+    _own_trace(directory).require_free([MANIFEST, *(f"{table}.parquet" for table in TABLES)])
 
 
-def _own_files(directory: Path) -> set[str]:
-    """List the files that the manifest of a trace names."""
+def _own_trace(directory: Path) -> OwnFiles:
+    return OwnFiles(directory, "trace", _files_of_manifest)
+
+
+def _files_of_manifest(directory: Path) -> list[Path]:
     manifest = read_json(directory / MANIFEST)
     if not str(manifest.get("schema_version")).startswith("ktrace/"):
-        return set()
-    return {MANIFEST, *(f"{table}.parquet" for table in TABLES if table in manifest.get("rows", ()))}
+        return []
+    tables = [directory / f"{table}.parquet" for table in TABLES if table in manifest.get("rows", ())]
+    return [directory / MANIFEST, *tables]
 
 
 def write_trace(trace: Trace, directory: Path | str, *, force: bool = False) -> Manifest:
@@ -316,7 +318,8 @@ def write_trace(trace: Trace, directory: Path | str, *, force: bool = False) -> 
     Args:
         trace: The trace.
         directory: The directory, which is created if necessary.
-        force: Whether to replace a trace in a non-empty directory. Other files, such as a README, stay.
+        force: Whether to replace a trace in a non-empty directory. Other files, such as a README, stay, and files
+            of the trace that you edited move to the subfolder ``earlier``.
 
     Returns:
         The manifest, with row counts and the content hash.
@@ -334,25 +337,11 @@ def write_trace(trace: Trace, directory: Path | str, *, force: bool = False) -> 
     rows = {name: table.num_rows for name, table in tables.items()}
     manifest = trace.manifest.model_copy(update={"rows": rows, "content_hash": trace.content_hash})
     text = json.dumps(manifest.model_dump(mode="json"), indent=2, ensure_ascii=False)
-    try:
-        with staging_folder(directory if directory.exists() else directory.parent) as staging:
-            for name, table in tables.items():
-                _write_table(table, TABLES[name], staging / f"{name}.parquet")
-            (staging / MANIFEST).write_text(text + "\n", encoding="utf-8")
-            _publish(staging, directory, tables)
-    except OSError as error:
-        raise InputError(f"cannot be written: {error.strerror or error}", where=str(directory)) from None
+    with _own_trace(directory).replacing([MANIFEST, *(f"{name}.parquet" for name in tables)]) as staging:
+        for name, table in tables.items():
+            _write_table(table, TABLES[name], staging / f"{name}.parquet")
+        (staging / MANIFEST).write_text(text + "\n", encoding="utf-8")
     return manifest
-
-
-def _publish(staging: Path, directory: Path, tables: Mapping[str, pa.Table]) -> None:
-    if not directory.exists():
-        os.replace(staging, directory)
-        return
-    remove_files(directory, _own_files(directory).difference(os.listdir(staging)))
-    for name in tables:
-        os.replace(staging / f"{name}.parquet", directory / f"{name}.parquet")
-    os.replace(staging / MANIFEST, directory / MANIFEST)
 
 
 def _write_table(table: pa.Table, schema: TableSchema, path: Path) -> None:

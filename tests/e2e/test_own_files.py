@@ -150,7 +150,7 @@ def test_a_command_changes_no_file_of_the_user(cli, inputs, monkeypatch, command
     own = inputs / "own"
     first = run_in(own, cli, monkeypatch, lines)
     assert [outcome.code for outcome in first] == [0] * len(lines), first
-    names = {name for name in contents(own) if not name.name.startswith(".ksched-")}
+    names = {name for name in contents(own) if "ksched-" not in name.name}
     assert names
     names |= {Path("partial/x")} if Path("plan.json") in names else set()
     notes = {
@@ -172,13 +172,20 @@ def test_a_command_changes_no_file_of_the_user(cli, inputs, monkeypatch, command
 
     # Its own results, with the user's notes in every folder, and with edits of whatever is meant for people.
     edited = {name for name in names if name.suffix in (".csv", ".tex", ".svg", ".pdf", ".html", ".sh", ".cache")}
-    planted = plant(own, notes | {name for name in edited if "inputs" not in name.parts})
+    edited |= {name for name in names if "traces" in command}
+    edited = {name for name in edited if "inputs" not in name.parts}
+    output = {name: content for name, content in contents(own).items() if name in edited and name.suffix != ".cache"}
+    planted = plant(own, notes | edited)
     for path in planted:
         os.utime(path, (0, 0))  # old enough to be pruned
     again = run_in(own, cli, monkeypatch, lines)
-    assert changed(planted) == []
     refuses = command in ("init", "play", "traces describe")
     assert [outcome.code for outcome in again] == [2 if refuses else 0] * len(lines), again
+    assert set(changed(planted)) == (set() if refuses else {own / name for name in output})
+    after = contents(own)
+    assert set(planted.values()) <= set(after.values())
+    if not refuses and command != "benchmark":  # a scorecard has times
+        assert {name: after[name] for name in output} == output
 
 
 @pytest.mark.slow
@@ -195,9 +202,38 @@ def test_a_named_output_does_not_replace_an_input(cli, inputs, command):
 def test_edits_of_the_stored_experiment_are_kept(cli, inputs):
     assert cli("run", "study.yaml", "-j", "1", "-o", "out").code == 0
     stored = inputs / "out/experiment.yaml"
-    stored.write_text(stored.read_text() + "question: Mine?\n")
-    assert cli("run", "study.yaml", "-j", "1", "-o", "out").complains("experiment.yaml: has your edits")
-    assert stored.read_text().endswith("Mine?\n")
+    text = stored.read_text().replace("jobs.csv", "../jobs.csv").replace("nodes.csv", "../nodes.csv")
+    stored.write_text(text + "question: Mine?\n")
+    edited = stored.read_text()
+    assert cli("run", "out", "-j", "1", "-o", "out").code == 0
+    assert cli("compare", "out", "--set", "question=Other?", "-o", "out").complains("experiment.yaml: has your edits")
+    assert stored.read_text() == edited
+
+    assert "moved to out/earlier/1" in cli("run", "study.yaml", "-j", "1", "-o", "out").err
+    assert (inputs / "out/earlier/1/experiment.yaml").read_text() == edited
+    assert "Mine?" not in stored.read_text()
+
+
+@pytest.mark.slow
+def test_the_same_comparison_restores_an_edited_table(cli, inputs):
+    command = ("compare", "study.yaml", "-j", "1", "--no-figures", "-o", "out")
+    assert cli(*command).code == 0
+    table = inputs / "out/report/tables/comparison.csv"
+    written = table.read_bytes()
+    table.write_text("edited")
+    assert cli(*command).code == 0
+    assert table.read_bytes() == written
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", ["run ../study.yaml -j 1 -o .", "init .", "traces edit ../trace --sample 50% -o ."])
+def test_a_folder_with_only_hidden_files_is_empty(cli, inputs, monkeypatch, command):
+    planted = plant(inputs / "out", [".DS_Store", ".gitkeep", "Thumbs.db", "notes.md"])
+    (refused,) = run_in(inputs / "out", cli, monkeypatch, [command])
+    assert refused.complains("notes.md")
+    planted.popitem()[0].unlink()
+    assert cli(*shlex.split(command)).code == 0
+    assert changed(planted) == []
 
 
 @pytest.mark.slow
@@ -211,8 +247,8 @@ def test_a_file_under_a_name_that_ksched_reads_back_is_refused(cli, inputs):
 def test_a_report_from_python_keeps_the_users_files(inputs):
     result = ksched.evaluate("BestFit", inputs / "jobs.csv", nodes=inputs / "nodes.csv", jobs=1)
     planted = plant(inputs / "site", ["index.html", "tables/summary.csv"])
-    assert result.report(inputs / "site", figures=False) == inputs / "site/index.new.html"
-    assert (inputs / "site/tables/summary.new.csv").is_file()
+    with pytest.raises(InputError, match=r"did not write index\.html, tables/summary\.csv"):
+        result.report(inputs / "site", figures=False)
     with pytest.raises(InputError, match="holds other files"):
         ksched.evaluate("BestFit", inputs / "jobs.csv", nodes=inputs / "nodes.csv", output=inputs / "site")
     assert changed(planted) == []
@@ -222,13 +258,12 @@ def test_a_report_from_python_keeps_the_users_files(inputs):
 def test_a_report_of_a_release_without_lists_is_recognised(cli, inputs):
     assert cli("compare", "study.yaml", "-j", "1", "--no-figures", "-o", "out").code == 0
     report = inputs / "out/report"
-    (report / ".ksched-report").unlink()
+    (report / "ksched-report.list").unlink()
     planted = plant(report, ["tables/mine.csv", "figures/mine.svg", "figures/mine.pdf"])
     (report / "tables/main.tex").write_text("perhaps edited")
     assert cli("report", "out", "--no-figures").code == 0
     assert changed(planted) == []
-    assert (report / "earlier/tables/main.tex").read_text() == "perhaps edited"
-    assert not list(report.rglob("*.new.*"))
+    assert (report / "earlier/1/tables/main.tex").read_text() == "perhaps edited"
 
 
 @pytest.mark.slow

@@ -8,7 +8,7 @@
     DIR/timing/<run_id>.json                        wall clock; no part of identity or of byte comparisons
     DIR/measurements.cache                          what the last report measured of each run; may be deleted
     DIR/summary.cache                               what the last report printed; may be deleted
-    DIR/.ksched-*                                   lists of the files that ksched wrote (ksched.common.ownership)
+    DIR/ksched-*.list                               lists of the files that ksched wrote (ksched.common.ownership)
     DIR/locks/<run_id>                              claims; the kernel drops the lock of a process that dies
     DIR/partial/                                    what is being written; what a dead process left means nothing
     DIR/tables/                                     all runs as one partitioned Parquet data set (links into runs/)

@@ -9,13 +9,15 @@ from typing import Any
 
 from ksched.common.documents import Document, read_documents, validated
 from ksched.common.files import read_json
+from ksched.common.foreign_code import require_consent
+from ksched.common.result_directory.consent import code_named_by
 from ksched.common.result_directory.layout import ORIGIN
-from ksched.common.result_directory.named_code import with_moved_files
+from ksched.common.result_directory.moved_files import with_moved_files
 from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.experiments.expand import expand
-from ksched.experiments.file import FILE, read_experiment
-from ksched.runs.policies import Policy, PolicyFragment, policy_of
+from ksched.experiments.file import FILE, is_stored_experiment, read_experiment
+from ksched.runs.policies import ANY_CLUSTER, Policy, PolicyFragment, complete, policy_of
 from ksched.runs.policies.names import is_profile_file
 from ksched.runs.policies.reading import is_name, read_policy, rereadable, sole_mapping
 
@@ -32,17 +34,30 @@ def choose_policy(given: str | Path | Mapping[str, Any] | None, name: str | None
         if not (path / FILE).is_file():
             hint = "name a policy, a file or a result directory"
             raise InputError(f"Is a directory, and has no {FILE}", where=text, hint=hint)
-        document = read_documents(path / FILE, "experiment file")[0]
-        document.data = with_moved_files(document.data, path)
-        # The paths in a stored copy are relative to the original.
-        path = Path(read_json(path / ORIGIN).get("experiment") or path / FILE)
-    else:
-        mapping = sole_mapping(path) if is_profile_file(path) else None
-        if mapping is None or "kind" in mapping.data or not mapping.data.keys() & _EXPERIMENT_KEYS:
-            return _read_unnamed(text, name)
-        document = mapping
-    policy = policy_of_experiment(document, path, name)
-    _require_tuned(document, name)
+        return _stored_policy(path, name)
+    document = sole_mapping(path) if is_profile_file(path) else None
+    if document is None or "kind" in document.data or not document.data.keys() & _EXPERIMENT_KEYS:
+        return _read_unnamed(text, name)
+    if is_stored_experiment(path):
+        return _stored_policy(path.parent, name)
+    return policy_of_experiment(document, path, name)
+
+
+def _stored_policy(folder: Path, name: str | None) -> Policy:
+    """Read a policy of the experiment in a folder, which may be a result directory."""
+    document = read_documents(folder / FILE, "experiment file")[0]
+    if not is_stored_experiment(folder / FILE):
+        return policy_of_experiment(document, folder / FILE, name)
+    document.data = with_moved_files(document.data, folder)
+    # The paths in a stored copy are relative to the original.
+    original = Path(read_json(folder / ORIGIN).get("experiment") or folder / FILE)
+    with code_named_by(folder) as is_allowed:
+        policy = policy_of_experiment(document, original, name)
+        if not is_allowed:
+            # The caller would load its plugins, or start its program, unchecked.
+            if policy.fragment.command is not None:
+                require_consent(policy.fragment.command)
+            complete(policy, ANY_CLUSTER).load()
     return policy
 
 
@@ -74,7 +89,9 @@ def policy_of_experiment(document: Document, path: Path, name: str | None) -> Po
     versions: list[Any] = [cell.cluster.data.get("kubernetes") for cell in cells]
     version = versions[0] if all(other == versions[0] for other in versions) else None
     fragment = validated(PolicyFragment, first.policy)
-    return policy_of(fragment, experiment.folder, first.policy.where(), None if version is None else str(version))
+    policy = policy_of(fragment, experiment.folder, first.policy.where(), None if version is None else str(version))
+    _require_tuned(document, name)
+    return policy
 
 
 def _require_tuned(experiment: Document, name: str | None) -> None:

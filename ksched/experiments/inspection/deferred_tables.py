@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pyarrow as pa
 
-from ksched.common.result_directory.named_code import may_run, simulation_code
+from ksched.common.foreign_code import NoConsent
 from ksched.errors import InputError
 from ksched.experiments.inspection.reopen import find_run
-from ksched.experiments.inspection.specs import experiment_files, spec_of
+from ksched.experiments.inspection.specs import spec_of
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import simulate
 
@@ -33,13 +33,9 @@ def completed(spec: RunSpec, name: str, stored: pa.Table) -> pa.Table:
 
 def stored_spec(folder: Path, name: str, run_code: bool | None) -> RunSpec:
     """Rebuild the run in a folder, as ``explain`` does. Raise InputError if its inputs are gone or may not be run."""
-    run = find_run(folder)
-    root = run.directory.root
-    problem = f"the table {name!r} needs a replay of the run"
-    code = simulation_code(root, [file.parent for file in experiment_files(root)])
-    if not may_run(root, code, run_code):
-        raise InputError(f"{problem}, but its code may not be run", where=str(folder), hint=_HINT)
     try:
-        return spec_of(run)
+        return spec_of(replace(find_run(folder), run_code=run_code))
     except InputError as error:
-        raise InputError(f"{problem}, but {error.message}", where=str(folder), hint=_HINT) from error
+        problem = f"the table {name!r} needs a replay of the run, but {error.message}"
+        hint = error.hint if isinstance(error, NoConsent) else _HINT
+        raise InputError(problem, where=str(folder), hint=hint) from error

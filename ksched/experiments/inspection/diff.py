@@ -27,6 +27,7 @@ from ksched.experiments.inspection.reopen import (
     find_run,
     open_directory,
     read_table,
+    with_choice,
 )
 from ksched.experiments.inspection.specs import check_experiment_exists, fallback_note
 from ksched.experiments.inspection.stored_explanation import StoredExplanation
@@ -184,6 +185,7 @@ def diff(
     count: int = 3,
     experiment: Path | str | None = None,
     data: Path | str | None = None,
+    run_code: bool | None = None,
 ) -> RunDiff:
     """Compare the decisions and pods of two stored runs.
 
@@ -195,6 +197,7 @@ def diff(
         count: How many differing decisions to explain, as by :func:`explain_run`.
         experiment: The experiment file, if it was moved.
         data: The folder of public traces, if it was moved.
+        run_code: Whether to run the code that the results name, as in :func:`ksched.open_results`.
 
     Returns:
         The first differing decisions, and the pods whose outcomes differ.
@@ -206,7 +209,7 @@ def diff(
         >>> ksched.diff({"policy": "default"}, {"policy": "pack"}, results="results/example").counts["on_another_node"]
         22
     """
-    first, second = _chosen(a, b, results)
+    first, second = (with_choice(run, run_code) for run in _chosen(a, b, results))
     traces = [run.facts.get("trace", {}) for run in (first, second)]
     if traces[0].get("content_hash") != traces[1].get("content_hash"):
         raise InputError(

@@ -50,6 +50,7 @@ import pyarrow.compute as pc
 from ksched.common.files import read_json
 from ksched.common.plugin_warnings import silenced
 from ksched.common.pool import Pool
+from ksched.common.result_directory.consent import may_run
 from ksched.common.result_directory.layout import ResultDirectory
 from ksched.errors import InputError
 from ksched.experiments.file import SEED
@@ -129,7 +130,8 @@ def divergences(
     if kept.get("key") != key:
         entries = _entries(pairs[:MOST], jobs, kept.get("entries", ()) if kept.get("version") == VERSION else ())
         kept = {"version": VERSION, "key": key, "left_out": max(0, len(pairs) - MOST), "entries": entries}
-        ResultStore(directory.root).write(directory.root / FILE, pretty_json(kept))
+        if may_run(directory.root):  # otherwise they may lack what a replay would add
+            ResultStore(directory.root).write(directory.root / FILE, pretty_json(kept))
     return list(kept["entries"])
 
 

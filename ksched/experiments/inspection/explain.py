@@ -9,6 +9,7 @@ from math import inf
 from pathlib import Path
 from typing import Any
 
+from ksched.common.nouns import count
 from ksched.errors import InputError
 from ksched.experiments.inspection.queries import ExplainedDecision, LoopAnswers
 from ksched.experiments.inspection.recorded_choices import RecordedChoices, last_attempts, recall, took_table_loop
@@ -19,14 +20,15 @@ from ksched.experiments.inspection.stored import (
     TableRow,
     candidates,
     job_events,
+    pod_explanation,
     stored_explanation,
-    unadmitted_explanation,
 )
 from ksched.framework import Decision
 from ksched.framework.explain.explanation import Explanation
 from ksched.runs.recording.decision_details import TOP
 from ksched.runs.run_spec import RunSpec
 
+_NO_DECISIONS = "The run stored no scores or rejections; `replay: {decisions: counted}` stores them."
 _EARLY_DECISIONS = 500
 _JOB_EVENTS = 6
 """The number of a job policy's latest decisions that an explanation lists."""
@@ -161,23 +163,10 @@ def _same_reasons(simulated: Decision, row: TableRow) -> bool:
     return simulated.top[:TOP] == candidates(row) and {each[:3] for each in simulated.rejections} == recorded
 
 
-def _recall_pod(
-    run: RecordedRun, pod: TableRow, experiment: Path | str | None, data: Path | str | None, answers: LoopAnswers
-) -> RecordedRun:
-    """Recover the decisions up to a pod's last one, or report what the table ``pods`` says about it."""
-    check_experiment_exists(experiment)
-    until_us = next((pod[name] for name in ("t_scheduled_us", "t_end_us") if pod[name] is not None), inf)
-    try:
-        return recall(run, until_us, experiment, data, answers.watch)
-    except InputError as error:
-        stored = f"was bound to {pod['node']} at {until_us / 1e6:g} s" if pod["node"] else "was never bound"
-        reason = f"; reason: {pod['reason']}" if pod["reason"] else ""
-        raise InputError(
-            f"the run stored no decisions (decisions: none) and cannot be simulated again: {error.message}. "
-            f"According to the table `pods`, {pod['pod']} {stored} (attempts: {pod['attempts']}{reason})",
-            where=error.where or run.label,
-            hint=f"{error.hint}; otherwise run the experiment again" if error.hint else "run the experiment again",
-        ) from error
+def _outcome_note(run: RecordedRun, pod: TableRow) -> str:
+    """Say what the table ``pods`` has about a pod."""
+    outcome = "never bound" if pod["node"] is None else f"bound at {pod['t_scheduled_us'] / 1e6:g} s"
+    return f"{run.label}: {outcome}, after {count(pod['attempts'], 'attempt')} (run {run.run_id})"
 
 
 def explain_run(
@@ -190,12 +179,13 @@ def explain_run(
     only: Iterable[str] = (),
     experiment: Path | str | None = None,
     data: Path | str | None = None,
+    run_code: bool | None = None,
     **axes: Any,
 ) -> Explanation:
     """Explain where a pod of a stored run was placed.
 
-    If re-simulation does not reproduce the decision, the result comes from the stored tables, which hold the points of
-    the best nodes and counts of rejections. The explanation's ``notes`` say so.
+    If re-simulation does not reproduce the decision, the result comes from the stored tables, and the
+    explanation's ``notes`` say so.
 
     Args:
         results: A result directory, or the folder of one run.
@@ -206,13 +196,14 @@ def explain_run(
         only: Run selectors of the form ``axis=value``.
         experiment: The experiment file, if it was moved.
         data: The folder of public traces, if it was moved.
+        run_code: Whether to run the code that the results name, as in :func:`ksched.open_results`.
         **axes: Run selectors by axis. The seed defaults to the first.
 
     Returns:
         The decision, with every node's filter status and scores.
 
     Raises:
-        InputError: The run, pod or node is unknown, or a run that stored no decisions cannot be reproduced.
+        InputError: The run, pod or node is unknown.
 
     Examples:
         >>> ksched.explain_run("results/example", "inference-00", policy="pack").ranking()
@@ -222,17 +213,23 @@ def explain_run(
         2  a100-0      0        0
     """
     fit_on = tuple(fit_on)
-    found = find_run(results, run, only=only, axes=axes)
+    check_experiment_exists(experiment)
+    found = find_run(results, run, only=only, axes=axes, run_code=run_code)
     key, others = find_pod(found, pod)
     pods = found.rows("pods", equals("pod", key))
     history = [f"at {t_us / 1e6:g} s {text}" for t_us, _, text in job_events(found, pods)[-_JOB_EVENTS:]]
     if history and not any(row["attempts"] for row in pods):
         note = f"{found.label}: its job was never admitted, so no node was tried (run {found.run_id})"
-        return replace(unadmitted_explanation(found, pods[-1], fit_on), notes=(note, *others, *history))
+        return replace(pod_explanation(found, pods[-1], fit_on), notes=(note, *others, *history))
     answers = None
     if found.omits_decisions:
         answers = LoopAnswers(found, [(key, pods[-1]["t_scheduled_us"])], fit_on)
-        found = _recall_pod(found, pods[-1], experiment, data, answers)
+        until_us = next((pods[-1][name] for name in ("t_scheduled_us", "t_end_us") if pods[-1][name] is not None), inf)
+        try:
+            found = recall(found, until_us, experiment, data, answers.watch)
+        except InputError as error:
+            notes = (_outcome_note(found, pods[-1]), *others, *history, fallback_note(error), _NO_DECISIONS)
+            return replace(pod_explanation(found, pods[-1], fit_on), notes=notes)
     choices = RecordedChoices.of(found)
     number = choices.last(key) if attempt is None else choices.find(key, attempt)
     streaks = [streak for streak in choices.about(key) if streak.number >= number]

@@ -89,6 +89,7 @@ def life(
     only: Iterable[str] = (),
     experiment: Path | str | None = None,
     data: Path | str | None = None,
+    run_code: bool | None = None,
     **axes: Any,
 ) -> Life:
     """Build the timeline of one pod of a stored run, from its creation to its end.
@@ -102,6 +103,7 @@ def life(
         only: Run selectors of the form ``axis=value``.
         experiment: The experiment file, if it was moved.
         data: The folder of public traces, if it was moved.
+        run_code: Whether to run the code that the results name, as in :func:`ksched.open_results`.
         **axes: Run selectors by axis. The seed defaults to the first.
 
     Returns:
@@ -119,7 +121,7 @@ def life(
            0 s  scheduler   attempt 1: t4-0 with 100 points, 3 of 6 nodes feasible
         ...
     """
-    found = find_run(results, run, only=only, axes=axes)
+    found = find_run(results, run, only=only, axes=axes, run_code=run_code)
     check_experiment_exists(experiment)
     key, others = find_pod(found, pod)
     pods = found.rows("pods", equals("pod", key))

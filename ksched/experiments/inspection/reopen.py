@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from math import inf
 from pathlib import Path
@@ -17,6 +17,7 @@ import pyarrow.parquet as pq
 
 from ksched.common.nouns import did_you_mean, first_of
 from ksched.common.result_directory.axes import axis_values, check_axis, check_value
+from ksched.common.result_directory.consent import remember_consent
 from ksched.common.result_directory.layout import ResultDirectory, planned_ids
 from ksched.common.shell import quoted
 from ksched.errors import InputError
@@ -39,6 +40,8 @@ class RecordedRun:
     """Replaces the empty table ``decisions``; see :mod:`ksched.experiments.inspection.recorded_choices`."""
     spec: RunSpec | None = field(default=None, repr=False)
     """Its inputs, if they have been rebuilt."""
+    run_code: bool | None = field(default=None, repr=False)
+    """The caller's choice whether the code that it names may run."""
 
     @property
     def omits_decisions(self) -> bool:
@@ -69,7 +72,12 @@ class RecordedRun:
 
 
 def find_run(
-    results: Path | str, run: str | None = None, *, only: Iterable[str] = (), axes: Mapping[str, Any] | None = None
+    results: Path | str,
+    run: str | None = None,
+    *,
+    only: Iterable[str] = (),
+    axes: Mapping[str, Any] | None = None,
+    run_code: bool | None = None,
 ) -> RecordedRun:
     """Find the finished run that the arguments select.
 
@@ -98,7 +106,14 @@ def find_run(
         raise InputError(
             f"{len(ids)} runs begin with {run!r}", where=str(directory.root), hint="give a longer id prefix"
         )
-    return finished[0]
+    return with_choice(finished[0], run_code)
+
+
+def with_choice(run: RecordedRun, run_code: bool | None) -> RecordedRun:
+    """Give a run the caller's choice whether its code may run, and remember a consent."""
+    if run_code:
+        remember_consent(run.directory.root)
+    return replace(run, run_code=run_code)
 
 
 def open_directory(path: Path) -> tuple[ResultDirectory, str | None]:

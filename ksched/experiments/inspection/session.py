@@ -410,6 +410,7 @@ def open_run(
     only: Iterable[str] = (),
     experiment: Path | str | None = None,
     data: Path | str | None = None,
+    run_code: bool | None = None,
     **axes: Any,
 ) -> RunSession:
     """Open a stored run, paused before its first decision. The run is re-simulated with its recorded settings.
@@ -420,6 +421,7 @@ def open_run(
         only: Run selectors of the form ``axis=value``.
         experiment: The experiment file, if it was moved.
         data: The folder of public traces, if it was moved.
+        run_code: Whether to run the code that the results name, as in :func:`ksched.open_results`.
         **axes: Run selectors by axis. The seed defaults to the first.
 
     Returns:
@@ -432,7 +434,7 @@ def open_run(
         >>> ksched.open_run("results/example", policy="pack").run_to(decision=1).step().node
         'cpu-0'
     """
-    found = find_run(results, run, only=only, axes=axes)
+    found = find_run(results, run, only=only, axes=axes, run_code=run_code)
     spec = spec_of(found, experiment=experiment, data=data)
     if found.omits_decisions:
         return RunSession(spec, None, change_notes(found, spec), schedule_of=found)

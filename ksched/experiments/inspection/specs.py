@@ -19,10 +19,12 @@ from typing import Any, cast
 from ksched._version import __version__
 from ksched.common.documents import Document, merge
 from ksched.common.files import read_json
+from ksched.common.foreign_code import NoConsent
 from ksched.common.power.options import EnergyOptions
+from ksched.common.result_directory.consent import code_named_by
 from ksched.common.result_directory.layout import ORIGIN, TABLE, kubernetes_of, possible_places
 from ksched.common.result_directory.migrations import has_comparable_prices, implied_config, implied_trace_keys
-from ksched.common.result_directory.named_code import moved_file, with_moved_files
+from ksched.common.result_directory.moved_files import moved_file, with_moved_files
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell, Fragment, expand
 from ksched.experiments.file import (
@@ -42,9 +44,11 @@ from ksched.experiments.reuse import is_outdated
 from ksched.experiments.size_axis import with_size_axis
 from ksched.experiments.workloads import Workloads
 from ksched.framework.configure.private_copy import own_copy
+from ksched.runs.builder import source_hashes
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.replay_options import ReplayOptions
 from ksched.runs.run_spec import RunSpec, SchedulerSource
+from ksched.runs.simulation import setup_of
 from ksched.traces.table_source import source_name
 
 ReadStudy = Callable[[Path, Path, Path | None], tuple[Experiment, Workloads]]
@@ -152,6 +156,7 @@ def spec_of(
 
     Raises:
         InputError: The trace changed, or it or a plugin cannot be found, or the run is not reproducible.
+        NoConsent: The run needs code that may not run.
     """
     if not run.facts.get("reproducible", True):
         raise InputError("the run used an external scheduler, so it cannot be repeated", where=run.label)
@@ -162,7 +167,13 @@ def spec_of(
     errors = []
     for file in experiment_files(root, experiment):
         try:
-            return _rebuilt(run, file, data, read)
+            with code_named_by(root, run.run_code, run.run_id) as is_allowed:
+                spec = _rebuilt(run, file, data, read)
+                if not is_allowed:
+                    _load_models(spec)
+                return spec
+        except NoConsent:
+            raise
         except InputError as error:
             errors.append(error)
     raise InputError(
@@ -170,6 +181,15 @@ def spec_of(
         where=errors[0].where,
         hint="if the experiment or its trace was moved, give --experiment or --data",
     ) from errors[0]
+
+
+def _load_models(spec: RunSpec) -> None:
+    """Load what the recorded cluster options name, which the simulation would otherwise do unchecked."""
+    setup = setup_of(spec)
+    try:
+        source_hashes(setup, setup.features())
+    except OSError as error:
+        raise InputError(f"cannot be read: {error.strerror}", where=str(error.filename)) from error
 
 
 def experiment_files(root: Path, given: Path | str | None = None) -> list[Path]:

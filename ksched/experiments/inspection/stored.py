@@ -124,18 +124,23 @@ def describe_decision(job: str, action: str, size: int, plugin: str, reason: str
     return f"{plugin} {verb} job {job}" + (f" (size {size})" if size else "") + (f": {reason}" if reason else "")
 
 
-def unadmitted_explanation(run: RecordedRun, pod: TableRow, fit_on: Iterable[str]) -> StoredExplanation:
-    """Explain a pod that had no scheduling attempt because no job policy admitted it."""
-    plugin, _, reason = (pod["reason"] or "job policy: not admitted").partition(": ")
+def pod_explanation(run: RecordedRun, pod: TableRow, fit_on: Iterable[str]) -> StoredExplanation:
+    """Explain a pod from its row of ``pods`` alone, which has its node or the reason why it has none."""
+    rejections = []
+    if pod["node"] is None:
+        plugin, _, reason = (pod["reason"] or "job policy: not admitted").partition(": ")
+        rejections.append({"plugin": plugin, "reason": reason, "nodes": run.facts["counts"]["nodes"]})
     row = {
-        **dict.fromkeys(("node", "score", "nominated_node")),
-        **dict.fromkeys(("attempt", "evaluated", "feasible", "tied"), 0),
+        **dict.fromkeys(("score", "nominated_node")),
+        **dict.fromkeys(("evaluated", "feasible", "tied"), 0),
         "pod": pod["pod"],
-        "t_us": pod["t_create_us"],
-        "result": "unschedulable",
+        "node": pod["node"],
+        "attempt": pod["attempts"],
+        "t_us": pod["t_create_us"] if pod["node"] is None else pod["t_scheduled_us"],
+        "result": "unschedulable" if pod["node"] is None else "scheduled",
         "top": (),
         "victims": (),
-        "rejections": [{"plugin": plugin, "reason": reason, "nodes": run.facts["counts"]["nodes"]}],
+        "rejections": rejections,
     }
     return stored_explanation(run, row, fit_on, "")
 

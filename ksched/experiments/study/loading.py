@@ -8,11 +8,20 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from ksched.common.foreign_code import require_consent
+from ksched.common.result_directory.consent import code_named_by
 from ksched.common.result_directory.layout import ResultDirectory
 from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.experiments.executors import PROCESSES
-from ksched.experiments.file import FILE, Experiment, experiment_document, read_experiment, read_experiment_file
+from ksched.experiments.file import (
+    FILE,
+    Experiment,
+    experiment_document,
+    is_stored_experiment,
+    read_experiment,
+    read_experiment_file,
+)
 from ksched.experiments.inline import Inputs
 from ksched.experiments.inspection.specs import one_cell
 from ksched.experiments.plan import make_plan
@@ -53,8 +62,9 @@ def load_experiment(
     return planner.experiment
 
 
-def given_experiment(path: Path, study: TraceStudy | None = None, data: Path | None = None) -> Experiment:
+def given_experiment(path: Path, study: TraceStudy | None = None, data: Path | str | None = None) -> Experiment:
     """Read the keys that the user set, in a file or as the options for a trace."""
+    data = None if data is None else Path(data)
     file = path / FILE if path.is_dir() else path
     if not is_experiment_file(path, study):
         return experiment_of_trace(path, study or TraceStudy(), data) or read_experiment_file(file)
@@ -67,10 +77,24 @@ def given_experiment(path: Path, study: TraceStudy | None = None, data: Path | N
     if study is not None and study.overrides and isinstance(document.data, dict):
         document = Overridden(document, study.overrides, {})
     experiment = read_experiment(document, file)
-    # Releases up to 0.16 stored an experiment with fixed defaults as it was written.
-    if experiment.defaults is None and file.name == FILE and ResultDirectory(file.parent).holds_results():
-        return replace(experiment, defaults="fixed")
+    if not is_stored_experiment(file):
+        return experiment
+    if experiment.defaults is None:  # releases up to 0.16 stored an experiment with fixed defaults as it was written
+        experiment = replace(experiment, defaults="fixed")
+    with code_named_by(file.parent) as is_allowed:
+        if not is_allowed:
+            _load_all_code(experiment, data)
     return experiment
+
+
+def _load_all_code(experiment: Experiment, data: Path | None) -> None:
+    """Load whatever the runs and the report of an experiment would."""
+    from ksched.experiments.study.metrics import experiment_metrics
+
+    if "tune" in experiment.document.data:
+        require_consent("whatever the arguments under `tune` choose")
+    experiment_metrics(experiment)
+    Planner(experiment, data=data).plan()
 
 
 def _refuse_table(file: Path) -> None:
@@ -145,7 +169,7 @@ def run_experiment(
         given = inputs.experiment(experiment, "ksched.run_experiment")
         jobs = inputs.usable_jobs(jobs)
     else:
-        given = given_experiment(Path(experiment))
+        given = given_experiment(Path(experiment), data=data)
         purpose = purpose_of(Path(experiment))
     planner = Planner(given, data=data, purpose=purpose, many=many, notify=to_stderr if progress else None)
     options: dict[str, Any] = {"executor": executor, "progress": progress, "profile_plugins": profile_plugins}

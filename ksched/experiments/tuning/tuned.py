@@ -166,7 +166,8 @@ def tune(
         >>> ksched.tune("tuned.yaml", jobs=1).trials["trial"].tolist()
         ['trial-000', 'trial-001']
     """
-    return _Tuning(given_experiment(Path(experiment)), output, trials, data, jobs, executor).run(progress)
+    given = given_experiment(Path(experiment), data=data)
+    return _Tuning(given, output, trials, data, jobs, executor).run(progress)
 
 
 class _Tuning:

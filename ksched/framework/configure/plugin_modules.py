@@ -10,6 +10,7 @@ from pathlib import Path
 from types import ModuleType
 
 from ksched.common.entry_points import is_shipped_module
+from ksched.common.foreign_code import require_consent
 from ksched.common.user_frames import note_plugin_module, top_level
 from ksched.errors import InputError
 from ksched.framework.configure.import_state import UserFinder, interpreter_lock, swap_modules
@@ -37,6 +38,8 @@ def plugin_module(name: str) -> ModuleType:
 
 def import_module(name: str, where: str | None) -> ModuleType:
     """Import a module by name; raise InputError on failure."""
+    if not is_shipped_module(name):
+        require_consent(f"the module {name}")
     try:
         with import_for_plugin(name):
             return plugin_module(name)
@@ -57,6 +60,7 @@ def import_module(name: str, where: str | None) -> ModuleType:
 def load_file(target: str, base: Path | None, where: str | None) -> ModuleType:
     """Return the module in the file ``target``, relative to ``base`` (default: here); within a run, its copy."""
     path = ((base or Path.cwd()) / target).resolve()
+    require_consent(path)
     note_user_code()
 
     def load() -> PluginFile:

@@ -25,6 +25,7 @@ from pathlib import Path
 from types import CellType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 
+from ksched.common.foreign_code import require_consent
 from ksched.common.user_frames import note_plugin_module
 from ksched.errors import InputError
 from ksched.framework.configure.copying import instance_factory
@@ -140,6 +141,7 @@ def take_back(snapshot: Snapshot) -> None:
 
 def load(path: Path, where: str | None, name: str = "") -> type:
     """Load a snapshot as a class, whose ``__snapshot__`` is its Identity. Raise InputError on failure."""
+    require_consent(path)
     try:
         path = path.resolve(strict=True)
         destination = active_copy() or _copy_outside_runs(path, path.stat().st_mtime_ns)

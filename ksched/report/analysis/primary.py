@@ -7,6 +7,7 @@ strict that no small experiment shows anything; choosing the family after lookin
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
@@ -14,7 +15,9 @@ from typing import NamedTuple
 
 import pandas as pd
 
-from ksched.common.result_directory.named_code import may_run, metric_code, moved_file
+from ksched.common.entry_points import is_shipped_module
+from ksched.common.result_directory.consent import code_named_by, may_run
+from ksched.common.result_directory.moved_files import moved_file
 from ksched.errors import InputError, nearest
 from ksched.question import Question, TraceTraits, choose_question, workload_of
 from ksched.report.analysis.stored_question import earlier_metrics
@@ -91,13 +94,9 @@ def metrics_of(
         available = spellings(all_metrics(more))
         names = [str(text) for text in written["primary"] if not is_reference(text)]
         written = {"metrics": [], "primary": [name for name in names if plain_name(name.split(".")[0]) in available]}
-    known, declared = resolve_metrics(
-        written["metrics"],
-        written["primary"] if primary is None else filter(is_reference, written["primary"]),
-        more,
-        folder=results.origin,
-        where=results.where,
-    )
+    named = written["primary"] if primary is None else filter(is_reference, written["primary"])
+    with code_named_by(results.directory, results._run_code):
+        known, declared = resolve_metrics(written["metrics"], named, more, folder=results.origin, where=results.where)
     if primary is None:
         return NamedMetrics(known, declared)
     return resolve_metrics((), primary, own_metrics(known), where=lambda key: where or results.where(key))
@@ -120,20 +119,20 @@ def _relocated(text: object, results: Results) -> object:
     return text if file is None else f"{file}:{function}"
 
 
-def code_of(results: Results) -> list[str]:
-    """Name the files and modules of the custom metrics that some results declare."""
+def skipped_code(results: Results) -> list[str]:
+    """Name the files and modules of the custom metrics that some results declare, if these may not run."""
     written = _written(results)
     matches = filter(None, [_REFERENCE.fullmatch(str(text)) for text in written["primary"]])
-    references = [*written["metrics"], *(match["reference"] for match in matches)]
-    return list(dict.fromkeys(metric_code(references, results.origin)))
-
-
-def skipped_code(results: Results) -> list[str]:
-    """Return :func:`code_of` if the user does not want it to run, and otherwise nothing."""
-    code = code_of(results)
-    if not code or may_run(results.directory, code, results._run_code):
+    code = []
+    for reference in (*written["metrics"], *(match["reference"] for match in matches)):
+        target = str(reference).rpartition(":")[0]
+        if target.endswith(".py"):
+            code.append(os.path.abspath(results.origin / target))
+        elif target and not is_shipped_module(target):
+            code.append(f"the module {target}")
+    if not code or may_run(results.directory, results._run_code):
         return []
-    return code
+    return list(dict.fromkeys(code))
 
 
 def own_metrics(known: Mapping[str, Metric]) -> list[Metric]:

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from ksched.common.documents import read_document
+from ksched.common.result_directory.consent import remember_consent
 from ksched.common.result_directory.layout import PLACED_AGAIN, SCHEMA_VERSION, is_run, planned_ids
 from ksched.common.result_directory.migrations import migrated_facts
 from ksched.errors import InputError
@@ -24,8 +25,8 @@ def open_results(directory: Path | str, *, run_code: bool | None = None) -> Resu
 
     Args:
         directory: The result directory of an experiment.
-        run_code: Whether a comparison loads the custom metrics that the directory names. By default it does; if the
-            directory has moved, it first lists their files, and asks on a terminal.
+        run_code: Whether to run the metrics, policies and models that the directory names. By default they run only if
+            it is where it was written. True is remembered for this directory.
 
     Returns:
         Its finished and failed runs.
@@ -40,6 +41,8 @@ def open_results(directory: Path | str, *, run_code: bool | None = None) -> Resu
     """
     directory = Path(directory)
     _check_directory(directory)
+    if run_code:
+        remember_consent(directory)
     plan = _read_plan(directory / "plan.json")
     experiment = _read_experiment(directory / "experiment.yaml")
     _check_same_experiment(directory, plan, experiment)

@@ -76,7 +76,9 @@ def write_exports(directory: Path | str) -> list[Path]:
     results = open_results(directory)
     if not results.experiment.get("exports"):
         return []
-    return list(OwnFiles(Path(directory), "exports", _unlisted_exports).replace(export(results)).values())
+    files = export(results)
+    OwnFiles(Path(directory), "exports", _unlisted_exports).replace(files)
+    return [Path(directory, name) for name in files]
 
 
 def _unlisted_exports(folder: Path) -> list[Path]:

@@ -33,7 +33,8 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.common import features
-from ksched.common.entry_points import installed
+from ksched.common.entry_points import installed, is_shipped_module
+from ksched.common.foreign_code import require_consent
 from ksched.common.nouns import did_you_mean
 from ksched.common.user_frames import guard_exit
 from ksched.errors import InputError, PluginError
@@ -398,6 +399,8 @@ def find_metric(reference: str, *, base: Path | None = None, where: str | None =
         raise InputError(
             f"{reference!r} names no metric", where=where, hint="write module:function or path/to/file.py:function"
         )
+    if target.endswith(".py") or not is_shipped_module(target):
+        require_consent(target)
     if target.endswith(".py"):
         path = ((base or Path.cwd()) / target).resolve()
         if not path.is_file():

@@ -9,6 +9,7 @@ from itertools import chain
 
 import pandas as pd
 
+from ksched.common.foreign_code import CONSENT_HINT
 from ksched.common.result_directory.layout import TABLE
 from ksched.common.significance import fewest_replicates
 from ksched.common.stored_notes import import_records, run_warnings
@@ -204,7 +205,7 @@ def _incomplete(comparison: Comparison) -> list[str]:
         found.append(f"Metrics omitted because they failed on a run: {names}.")
     results = comparison.results
     if skipped := skipped_code(results):
-        found.append(f"The metrics of {listed(skipped)} were not run, so the verdict leaves them out.")
+        found.append(f"The metrics of {listed(skipped)} did not run, so the verdict leaves them out; {CONSENT_HINT}.")
     done = len({run.run_id for run in results.finished})
     if results.failed:
         found.append(

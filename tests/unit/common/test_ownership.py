@@ -1,6 +1,7 @@
 """ksched replaces and deletes only what it can show that it wrote."""
 
 import ast
+import hashlib
 import json
 import os
 import random
@@ -14,68 +15,91 @@ from ksched.common.ownership import OutputFile, OwnFiles
 from ksched.errors import InputError
 
 OUTPUTS = ("a.csv", "b.svg", "sub/a.csv", "sub/deep/c")
-NAMES = (*OUTPUTS, "a.new.csv")
 
 
 def contents(folder):
-    files = (path for path in folder.rglob("*") if path.is_file() and not path.name.startswith(".ksched-"))
+    files = (path for path in folder.rglob("*") if path.is_file() and "ksched-" not in path.name)
     return {path.relative_to(folder).as_posix(): path.read_bytes() for path in files}
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_a_folder_holds_the_users_files_and_the_last_output(tmp_path, seed):
+def test_each_usual_name_holds_the_last_output_and_every_edit_survives(tmp_path, seed, capsys):
     draw = random.Random(seed)
-    of_user = {}
+    notes = {"notes.md": b"mine", "sub/notes.md": b"mine"}
+    OwnFiles(tmp_path, "other").replace(notes)
+    edits, output = [], {}
     for step in range(8):
-        for name in draw.sample(NAMES, draw.randint(0, 1)):
-            of_user[name] = f"user {step}".encode()
-            (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
-            (tmp_path / name).write_bytes(of_user[name])
-        output = {name: f"{name} {draw.randint(0, 1)}".encode() for name in draw.sample(OUTPUTS, draw.randint(0, 4))}
+        edited = draw.sample(sorted(output), min(len(output), draw.randint(0, 2)))
+        for name in edited:
+            edits.append(f"edit {step} of {name}".encode())
+            (tmp_path / name).write_bytes(edits[-1])
+        if draw.random() < 0.3:  # a checkout with other line ends, copied without hidden files
+            for path in (*tmp_path.glob("*.list"), *(tmp_path / name for name in output)):
+                path.write_bytes(path.read_bytes().replace(b"\r\n", b"\n").replace(b"\n", b"\r\n"))
+            assert not list(tmp_path.rglob(".*"))
+        names = draw.sample(OUTPUTS, draw.randint(0, 4))
+        output = {name: f"{name}\n{draw.randint(0, 1)}\n".encode() for name in names}
 
-        places = OwnFiles(tmp_path, "test").replace(output)
+        OwnFiles(tmp_path, "test").replace(output)
 
-        written = {places[name].relative_to(tmp_path).as_posix(): content for name, content in output.items()}
-        assert len(written) == len(output)
-        assert not written.keys() & of_user.keys()
-        assert contents(tmp_path) == of_user | written
+        files = contents(tmp_path)
+        aside = {name: files.pop(name) for name in list(files) if name.startswith("earlier/")}
+        assert files == notes | output
+        assert sorted(aside.values()) == sorted(edits)
+        lines = capsys.readouterr().err.splitlines()
+        assert len(lines) == bool(edited)
+        for name in edited:
+            assert name in lines[0]
+            assert Path(lines[0].rpartition("moved to ")[2], name).read_bytes() == f"edit {step} of {name}".encode()
 
 
-def test_the_name_of_a_file_beside_the_users_is_printed(tmp_path, capsys):
-    (tmp_path / "main.tex").write_text("mine")
-    assert OwnFiles(tmp_path, "test").replace({"main.tex": b"new"}) == {"main.tex": tmp_path / "main.new.tex"}
-    assert "main.new.tex" in capsys.readouterr().err
+def test_files_that_ksched_never_wrote_stay_and_are_named(tmp_path):
+    for name in ("nodes.csv", "drain.sh"):
+        (tmp_path / name).write_text("mine")
+    with pytest.raises(InputError, match=r"did not write drain\.sh, nodes\.csv"):
+        OwnFiles(tmp_path, "test").replace({"pods.csv": b"1", "nodes.csv": b"1", "drain.sh": b"1"})
+    assert contents(tmp_path) == {"nodes.csv": b"mine", "drain.sh": b"mine"}
 
 
-def test_a_users_file_with_the_new_content_stays_the_users(tmp_path):
+def test_output_with_windows_line_ends_may_be_normalised(tmp_path):
     own = OwnFiles(tmp_path, "test")
-    (tmp_path / "a").write_text("same")
-    assert own.replace({"a": b"same"}) == {"a": tmp_path / "a"}
-    own.replace({})
-    assert contents(tmp_path) == {"a": b"same"}
+    own.replace({"a": b"1\r\n"})
+    (tmp_path / "a").write_bytes(b"1\n")
+    assert own.is_intact()
 
 
-def test_an_edited_file_that_is_outdated_is_named_each_time(tmp_path, capsys):
-    own = OwnFiles(tmp_path, "test")
-    own.replace({"drain.sh": b"1"})
-    (tmp_path / "drain.sh").write_text("reviewed")
-    for _ in range(2):
-        own.replace({"nodes.csv": b"2"})
-        assert "drain.sh is outdated" in capsys.readouterr().err
+def test_a_link_in_place_of_an_output_moves_and_its_target_stays(tmp_path):
+    own = OwnFiles(tmp_path / "out", "test")
+    own.replace({"a": b"1"})
+    (tmp_path / "out/a").rename(tmp_path / "paper")
+    assert not own.is_intact()
+    (tmp_path / "out/a").symlink_to(tmp_path / "paper")
+    own.replace({"a": b"2"})
+    assert contents(tmp_path) == {"out/a": b"2", "out/earlier/1/a": b"1", "paper": b"1"}
+
+
+def test_the_hidden_list_of_0_17_is_taken_over(tmp_path):
+    files = {"a.yaml": b"edited", "a.new.yaml": b"1"}
+    for name, content in files.items():
+        (tmp_path / name).write_bytes(content)
+    (tmp_path / ".ksched-test").write_text(json.dumps({name: [hashlib.sha256(b"1").hexdigest()] for name in files}))
+    OwnFiles(tmp_path, "test").replace({"a.yaml": b"2"})
+    assert contents(tmp_path) == {"a.yaml": b"2", "earlier/1/a.yaml": b"edited"}
+    assert not (tmp_path / ".ksched-test").exists()
 
 
 def test_files_stay_ours_if_the_renames_are_interrupted(tmp_path, monkeypatch):
     own = OwnFiles(tmp_path, "test")
     own.replace({"a": b"1", "b": b"1"})
-    rename = Path.replace
+    rename = os.replace
 
     def interrupted(source, target):
-        if target.name == "a":
+        if Path(target).name == "a":
             raise KeyboardInterrupt
         return rename(source, target)
 
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
-        patch.setattr(Path, "replace", interrupted)
+        patch.setattr(os, "replace", interrupted)
         own.replace({"a": b"2", "b": b"2"})
     assert contents(tmp_path) == {"a": b"1", "b": b"2"}
     own.replace({"a": b"3", "b": b"3"})
@@ -95,10 +119,9 @@ def test_files_of_a_release_without_lists_are_set_aside(tmp_path):
     for name in ("changed", "same", "outdated", "mine"):
         (tmp_path / name).write_text("old")
     own = OwnFiles(tmp_path, "test", lambda folder: [folder / name for name in ("changed", "same", "outdated", "no")])
-    assert [own.belongs_to_user(name) for name in ("changed", "mine")] == [False, True]
 
     own.replace({"changed": b"new", "same": b"old"})
-    kept = {"mine": b"old", "earlier/changed": b"old", "earlier/outdated": b"old", "earlier/same": b"old"}
+    kept = {"mine": b"old", "earlier/1/changed": b"old", "earlier/1/outdated": b"old"}
     assert contents(tmp_path) == kept | {"changed": b"new", "same": b"old"}
 
     (tmp_path / "outdated").write_text("now mine")
@@ -108,9 +131,11 @@ def test_files_of_a_release_without_lists_are_set_aside(tmp_path):
 
 def test_a_list_cannot_name_files_outside_its_folder(tmp_path):
     OwnFiles(tmp_path, "test").replace({"outside": b"x"})
-    hashes = json.loads((tmp_path / ".ksched-test").read_text())["outside"]
+    hashes = json.loads((tmp_path / "ksched-test.list").read_text())["outside"]
     (tmp_path / "sub").mkdir()
-    (tmp_path / "sub/.ksched-test").write_text(json.dumps({"../outside": hashes, str(tmp_path / "outside"): hashes}))
+    (tmp_path / "sub/ksched-test.list").write_text(
+        json.dumps({"../outside": hashes, str(tmp_path / "outside"): hashes})
+    )
     OwnFiles(tmp_path / "sub", "test").replace({})
     assert contents(tmp_path) == {"outside": b"x"}
 
@@ -155,7 +180,6 @@ REMOVING_MODULES = {
     "experiments/prune.py": "the timing of a run",
     "runs/recording/columns.py": "a table of a run in progress",
     "runs/recording/decision_log.py": "a table of a run in progress",
-    "traces/trace.py": "the tables that a manifest lists",
     "traces/download/downloads.py": "a download in progress",
     "traces/prometheus/queries.py": "cached answers, in folders that a hash names",
 }

@@ -253,6 +253,7 @@ def test_a_directory_with_files_is_left_alone_without_force(tmp_path: Path) -> N
     write_trace(trace(), tmp_path, force=True)
     assert sorted(files(tmp_path)) == [
         "README.md",
+        "ksched-trace.list",
         "manifest.json",
         "nodes.parquet",
         "pods.parquet",

@@ -96,8 +96,11 @@ def test_a_session_goes_back_to_an_attempt(counted, none):
 def test_another_schedule_is_noticed_from_where_it_differs(none, monkeypatch):
     monkeypatch.setenv("REJECTED_POD", "w2")
     assert len(ksched.explain_run(none, "w1", policy="pack").notes) == 1
-    with pytest.raises(InputError, match=r"stored no decisions.*default/w2 is not bound, but was bound to n\d at 20 s"):
-        ksched.explain_run(none, "w4", policy="pack")
+    stored = ksched.explain_run(none, "w4", policy="pack")
+    pods = ksched.open_results(none).table("pods", policy="pack").set_index("pod")
+    assert stored.decision.node == pods["node"]["default/w4"]
+    assert "default/w2 is not bound, but was bound to" in stored.notes[-2]
+    assert "decisions: counted" in stored.notes[-1]
     with pytest.raises(InputError, match="schedule differs"):
         ksched.open_run(none, policy="pack").finish()
     assert "attempts are not shown" in ksched.life(none, "w4", policy="pack").notes[-1]

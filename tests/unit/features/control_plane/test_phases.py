@@ -1,5 +1,7 @@
 """The controllers' rate limit, decision times and the phases of a start, against closed forms."""
 
+import shutil
+
 import pandas as pd
 import pytest
 
@@ -105,10 +107,11 @@ def test_request_counts_of_the_direct_path_come_from_a_replay(monkeypatch, tmp_p
     assert "api_requests" in set(direct.comparison.per_run["metric"])
     assert direct.plot("control-plane").title == "Control-plane load"
 
-    untrusted = ksched.open_results(tmp_path / "direct", run_code=False)
+    shutil.rmtree(tmp_path / "direct/inputs")
+    without_inputs = ksched.open_results(tmp_path / "direct")
     with pytest.raises(InputError, match="needs a replay"):
-        untrusted.table("control_plane")
-    assert "api_requests" in ksched.compare(untrusted).failed_metrics
+        without_inputs.table("control_plane")
+    assert "api_requests" in ksched.compare(without_inputs).failed_metrics
 
 
 @pytest.mark.slow

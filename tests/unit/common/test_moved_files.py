@@ -1,13 +1,12 @@
 """A file that moved with a result directory is found, also where an earlier release did not store its place."""
 
 import json
-import os
 
 import pytest
 import yaml
 
 from ksched.common.result_directory.layout import INPUTS
-from ksched.common.result_directory.named_code import _former_root, metric_code
+from ksched.common.result_directory.moved_files import _former_root
 
 
 @pytest.mark.parametrize("source", ["origin.json", "experiment.yaml"])
@@ -20,8 +19,3 @@ def test_a_path_among_the_stored_inputs_shows_the_former_place(tmp_path, source,
     (tmp_path / "origin.json").write_text(json.dumps(stored["origin.json"]))
     (tmp_path / "experiment.yaml").write_text(yaml.safe_dump(stored["experiment.yaml"]))
     assert _former_root(tmp_path) == (former if is_known else None)
-
-
-def test_only_metrics_from_outside_ksched_are_code(tmp_path):
-    references = ["makespan", "ksched.report:makespan", "theirs.metrics:f", "mine.py:f"]
-    assert list(metric_code(references, tmp_path)) == ["the module theirs.metrics", os.path.join(tmp_path, "mine.py")]
