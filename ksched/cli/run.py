@@ -448,29 +448,15 @@ def _run(
     target: PrecisionTarget | None = None,
 ) -> Sweep:
     """Settle a study, run it with the ``options`` of run_plan, and print how many runs were made."""
-    from ksched.experiments.executors import default_jobs
-    from ksched.experiments.study.running import run_plan
+    from ksched.experiments.study.conduct import conduct
     from ksched.experiments.sweep import default_output
 
-    makes_all_runs = not only and target is None
-    outlook = planner.outlook if makes_all_runs else None
-    run_one: Callable[..., Sweep] = partial(run_plan, output=output, outlook=outlook, **options)
+    directory = output or default_output(planner.experiment.name)
+    in_batches = None if target is None else partial(_until, target)
     started = time.monotonic()
     with exiting_on_interrupt():
-        run_first = partial(run_one, with_notes=False, find_divergences=False, events=None)
-        if not only:
-            run_early = partial(run_first, is_last=False)
-            planner.settle_runs(run_early, output or default_output(planner.experiment.name))
-            planner.try_requests(run_early, options["jobs"] or default_jobs())
-            planner.preview(run_early)
-        plan = planner.plan(only or ())
-        sweep = run_one(plan) if target is None else _until(target, run_one, plan)
-        sweep = planner.finish(sweep, run_first)
+        sweep = conduct(planner, directory, only=only or (), in_batches=in_batches, **options)
     result = sweep.result
-    if plan.experiment.exports and (result.done or result.kept):
-        from ksched.report.export.load_curves import write_exports
-
-        write_exports(sweep.directory)
     console.print(
         f"{count(len(result.done), 'run')} done in {time.monotonic() - started:.1f} s, {len(result.kept)} kept, "
         f"{len(result.failed)} failed; results are in {short_path(sweep.directory)}"

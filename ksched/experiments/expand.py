@@ -15,6 +15,8 @@ from ksched.experiments.file import LATER_TARGETS, SEED, Axis, AxisValue, Experi
 from ksched.experiments.table_replicates import SIZE_AXIS
 
 PLACEHOLDER = re.compile(r"\$\{([^}]*)\}")
+TABLE_SELECTOR = "table file"
+"""Selects one of several tables under ``only_for``. No axis can have this name."""
 _KINDS = ("policy", "trace", "cluster")
 _MOUNTED = {"replay": "trace", "kubernetes": "cluster", **dict.fromkeys(LATER_TARGETS, "cluster")}
 """Targets that are one key of a fragment of another kind."""
@@ -140,7 +142,22 @@ def _cell(experiment: Experiment, chosen: Mapping[str, AxisValue], used: set[str
     if experiment.prices:
         fragments["trace"] = fragments["trace"].with_keys({"edit": {"prices": experiment.prices}})
     names = {name: value.name for name, value in chosen.items()}
-    return Cell(axes=names, seed=chosen[SEED].value, **fragments)
+    return _with_own_defaults(experiment, Cell(axes=names, seed=chosen[SEED].value, **fragments))
+
+
+def _with_own_defaults(experiment: Experiment, cell: Cell) -> Cell:
+    """Add the keys of each entry of ``only_for`` that selects a cell."""
+    selectors = dict(cell.axes)
+    key = "jobs" if cell.trace.data.get("jobs") else "path"
+    tables = cell.trace.data.get(key)
+    if isinstance(tables, list) and 1 <= cell.seed <= len(tables):
+        selectors[TABLE_SELECTOR] = tables[cell.seed - 1]
+    for entry in experiment.only_for:
+        if entry.where.items() <= selectors.items():
+            trace = replace(cell.trace, data=merge(entry.trace, cell.trace.data))
+            cluster = replace(cell.cluster, data=merge(entry.cluster, cell.cluster.data))
+            cell = replace(cell, trace=trace, cluster=cluster)
+    return cell
 
 
 def _merge_order(axes: Mapping[str, Any], kind: str) -> Iterator[str]:

@@ -132,6 +132,7 @@ class Experiment:
     asks: tuple[str, ...] = ()
     """The metrics of its question, if that was chosen before the runs."""
     energy: EnergyOptions | None = None
+    only_for: tuple[OnlyFor, ...] = ()
 
     @property
     def axis_values(self) -> dict[str, list[str]]:
@@ -155,6 +156,14 @@ def with_feature_keys(model: type[_Model]) -> type[_Model]:
         key: (Any, Field(None, description=feature.description)) for key, feature in FEATURE_KEYS.items()
     }
     return create_model(model.__name__, __base__=model, __doc__=model.__doc__, __module__=model.__module__, **fields)
+
+
+class OnlyFor(Options):
+    """Keys for some runs of an experiment. A value that the run's own fragments give comes first."""
+
+    where: dict[str, str] = Field(description="axis -> value; `table file` selects one of several job tables")
+    trace: dict[str, Any] = Field({}, description="keys of the trace")
+    cluster: dict[str, Any] = Field({}, description="cluster options")
 
 
 @with_feature_keys
@@ -215,6 +224,9 @@ class ExperimentKeys(Options):
         description="`path`, `name`, `generate` or `jobs`, with `edit`, `replicates` and `replay`",
     )
     cluster: Any = Field(None, description="cluster options")
+    only_for: list[OnlyFor] = Field(
+        [], description="defaults that apply to some workloads only; ksched stores its own choices here if they differ"
+    )
     seed: Any = Field(None, description="the random seed; default: 42, or one per replicate")
     kubernetes: Any = Field(None, description="the Kubernetes version to model (`1.36`)")
     energy: EnergyOptions | None = Field(None, description="the power model: `true`, or options")
@@ -293,6 +305,7 @@ def read_experiment(document: Document, file: Path) -> Experiment:
         baseline=_baseline(document, top, axes),
         axes=axes,
         energy=top.energy,
+        only_for=tuple(top.only_for),
         probes=_known(document, "probes", "probe", top.probes, PROBES),
         exports=_known(document, "exports", "export", top.exports, EXPORTS),
         path=file,

@@ -41,10 +41,13 @@ def run_identity(
     seed: int,
 ) -> dict[str, Any]:
     """Collect the inputs of a run's id as JSON values. ``config`` is canonical: it has all defaults and no paths."""
+    # What is stored of a run, and which part of it is measured, do not change what happens in it.
+    replay = {key: value for key, value in config.get("replay", {}).items() if key != "decisions"}
+    simulated = {key: value for key, value in config.items() if key != "replicate"} | {"replay": replay}
     return {
         "schema_version": SCHEMA_VERSION,
         "ksched": run_digest(),
-        "config": dict(config),
+        "config": simulated,
         "trace": trace_hash,
         "plugins": dict(plugin_hashes),
         "seed": seed,

@@ -25,6 +25,7 @@ from ksched.common.result_directory.layout import (
     PLACED_AGAIN,
     ROUND,
     SCHEMA_VERSION,
+    TABLE,
     FollowUp,
 )
 from ksched.common.signals import CARBON, PRICE
@@ -39,7 +40,7 @@ from ksched.experiments.size_axis import with_size_axis
 from ksched.experiments.workloads import TraceFragment as TraceFragment
 from ksched.experiments.workloads import TraceSummary, Workloads
 from ksched.framework import SchedulerConfiguration, TieBreak
-from ksched.framework.configure.private_copy import own_copy
+from ksched.framework.configure.private_copy import is_isolating, own_copy
 from ksched.framework.diagnostics.requirements import (
     check_group_placement,
     check_node_labels,
@@ -391,7 +392,7 @@ class _Resolver:
         self._add_import_notes(trace, cluster.input_records)
         config = {
             "policy": policy.canonical,
-            "replay": replay,
+            "replay": {"decisions": _default_decisions(policy), **replay},
             "cluster": cluster.options,
             "probes": list(self._experiment.probes),
         }
@@ -402,6 +403,8 @@ class _Resolver:
             config["replicate"] = workload.replicate
         hashes = policy.hashes | cluster.hashes
         seed = workload.seed
+        if (workload.replicate or {}).get("kind") == TABLE and "faults" in cluster.features:
+            seed = self.workloads.table_seed(trace.source)  # so that each table meets other failures
         if (key, seed) not in self._run_ids:
             trace_hash = trace.content_hash + trace.dates
             identity = run_identity(config=config, trace_hash=trace_hash, plugin_hashes=hashes, seed=seed)
@@ -520,6 +523,13 @@ class _Resolver:
         )
         names = tuple(feature.name for feature in features)
         return _Cluster(stored, references, source_hashes(setup, features), names, tuple(setup.input_records))
+
+
+def _default_decisions(policy: _Policy) -> str:
+    """Store decisions only for a run that is known in advance not to be reproducible."""
+    if "external" in policy.canonical:
+        return "all"
+    return "none" if is_isolating() else "counted"
 
 
 def _energy_of_policy(energy: EnergyOptions | None, policy: SchedulerConfiguration) -> dict[str, Any]:

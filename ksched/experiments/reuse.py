@@ -11,7 +11,7 @@ from ksched.common.result_directory.layout import ResultDirectory, State
 from ksched.errors import InputError
 from ksched.experiments.identity import run_id
 from ksched.framework.configure.used_files import IN_MEMORY, UsedFiles, changed_files
-from ksched.runs.run_spec import RunSpec
+from ksched.runs.run_spec import RunSpec, decisions_of
 
 USED = "used"
 """The key in run.json."""
@@ -37,21 +37,32 @@ def is_outdated(spec: RunSpec, facts: Mapping[str, Any]) -> bool:
     return used is not None and (used["folders"] != _folders(spec) or bool(changed_files(used["files"])))
 
 
+def lacks_decisions(spec: RunSpec, facts: Mapping[str, Any]) -> bool:
+    """Return whether the run with this run.json did not store the table of decisions that is now asked for."""
+    return spec.decisions not in ("none", decisions_of(facts.get("config", {})))
+
+
 def current_state(spec: RunSpec, directory: ResultDirectory) -> State:
-    """Return the state of a run, which is missing if it is outdated."""
+    """Return the state of a run, which is missing if it is outdated or lacks a table."""
     state = directory.state(spec.run_id)
-    if state == "done" and is_outdated(spec, directory.facts(spec.run_id)):
-        return "missing"
-    return state
+    if state != "done":
+        return state
+    facts = directory.facts(spec.run_id)
+    return "missing" if is_outdated(spec, facts) or lacks_decisions(spec, facts) else state
 
 
 def apart_from_copies(spec: RunSpec, planned: Mapping[str, RunSpec]) -> RunSpec:
-    """Give a run another ID if a planned run has equal plugin files in another folder, beside other data."""
-    while (other := planned.get(spec.run_id)) is not None:
-        if other.scheduler is spec.scheduler or _folders(other) == _folders(spec):
-            break
+    """Give a run another ID if a planned run has the same, but cannot stand for it."""
+    while (other := planned.get(spec.run_id)) is not None and not _can_share(spec, other):
         spec = replace(spec, run_id=run_id({"copy of": spec.run_id}))
     return spec
+
+
+def _can_share(spec: RunSpec, other: RunSpec) -> bool:
+    if spec.config != other.config:  # it is measured in another way, or stores other tables
+        return False
+    # Equal plugin files in another folder may lie beside other data.
+    return other.scheduler is spec.scheduler or _folders(other) == _folders(spec)
 
 
 def _folders(spec: RunSpec) -> list[str]:

@@ -97,7 +97,7 @@ def _outcomes(
     unfinished = []
     for spec in specs:
         if current_state(spec, store) == "done":
-            store.relabel(spec.run_id, spec.axes)
+            store.relabel(spec)
             yield kept_outcome(spec, store)
         else:
             _discard_outdated(spec, store)

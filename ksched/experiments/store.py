@@ -37,6 +37,7 @@ from ksched.common.result_directory.layout import (
 from ksched.errors import InputError
 from ksched.experiments.reuse import USED
 from ksched.runs.recording.columns import TableFile, write_table
+from ksched.runs.run_spec import RunSpec
 
 try:
     import fcntl
@@ -221,12 +222,16 @@ class ResultStore(ResultDirectory):
             else:
                 _remove_run(path)
 
-    def relabel(self, run_id: str, axes: Mapping[str, str]) -> None:
-        """Update a finished run's axis values, which the experiment file may have renamed."""
-        path = self.run_folder(run_id) / "run.json"
+    def relabel(self, spec: RunSpec) -> None:
+        """Update what a finished run's ID does not cover: its axis values, and the part of it that is measured."""
+        path = self.run_folder(spec.run_id) / "run.json"
         facts = read_json(path)
-        if facts.get("axes") != dict(axes):
-            self.write(path, pretty_json({**facts, "axes": dict(axes)}))
+        config = {key: value for key, value in facts["config"].items() if key != "replicate"}
+        if "replicate" in spec.config:
+            config["replicate"] = spec.config["replicate"]
+        relabelled = pretty_json(facts | {"axes": dict(spec.axes), "trace": spec.trace, "config": config})
+        if json.loads(relabelled) != facts:
+            self.write(path, relabelled)
 
     def write_origin(self, experiment: Path, data: Path | None) -> None:
         """Record the locations of the experiment file, of the data folder and of this directory."""
@@ -324,9 +329,10 @@ def link_run(source: Path, target: Path) -> None:
 
 
 def cache_run(source: Path, target: Path) -> None:
-    """Copy a run to a cache like :func:`link_run`. It replaces a run of the same ID that used other files."""
+    """Copy a run to a cache like :func:`link_run`. It replaces one that used or stored other files."""
     facts = read_json(source / "run.json")
-    if facts and target.is_dir() and facts.get(USED) != read_json(target / "run.json").get(USED):
+    cached = read_json(target / "run.json")
+    if facts and cached and any(facts.get(key) != cached.get(key) for key in (USED, "files")):
         with suppress(OSError):
             _remove_run(target)
     link_run(source, target)

@@ -154,9 +154,13 @@ def create_store(plan: Plan, root: Path) -> ResultStore:
 def opened_store(plan: Plan, root: Path, cache: Path | None, *, is_last: bool = True) -> Iterator[ResultStore]:
     """Prepare a result directory; afterwards index and cache its finished runs, even after an interruption."""
     store = create_store(plan, root)
-    cached = {store.run_folder(spec.run_id): cache / spec.run_id for spec in plan.due} if cache else {}
-    for own, shared in cached.items():
-        link_run(shared, own)
+    cached = {}
+    if cache is not None:
+        # A table with a row for every attempt must not surprise a later call that did not ask for it.
+        shared = [spec.run_id for spec in plan.due if spec.decisions != "all"]
+        cached = {store.run_folder(run_id): cache / run_id for run_id in shared}
+    for own, copy in cached.items():
+        link_run(copy, own)
     try:
         yield store
     except BaseException:
@@ -165,8 +169,8 @@ def opened_store(plan: Plan, root: Path, cache: Path | None, *, is_last: bool = 
     finally:
         if is_last:
             update_dataset(store)
-        for own, shared in cached.items():
-            cache_run(own, shared)
+        for own, copy in cached.items():
+            cache_run(own, copy)
 
 
 def sweep_watcher(total: int, progress: bool, with_warnings: bool = True) -> AbstractContextManager[Watcher]:

@@ -44,7 +44,7 @@ def table_label(paths: Sequence[object], seed: int) -> str:
 
 
 def table_seed(trace: Trace) -> int:
-    """Derive the seed of a table's replay from its jobs, so that its name, its position and its nodes do not count."""
+    """Derive a seed from a table's jobs, so that its name, its position and its nodes do not count."""
     jobs = trace.pods.select(["t_submit", "run_us", "cpu_milli", "gpu_count"])
     return int(content_hash({"pods": jobs})[:7], 16)
 

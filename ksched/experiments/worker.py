@@ -171,11 +171,10 @@ def _finished_facts(spec: RunSpec, output: RunOutput) -> dict[str, Any]:
 
 
 def _timing(output: RunOutput, wall: float, cpu: float) -> dict[str, Any]:
-    decisions = output.attempts or (output.tables["decisions"].num_rows if "decisions" in output.tables else 0)
     return {
         "wall_s": round(wall, 4),
         "cpu_s": round(cpu, 4),
-        "decisions_per_s": round(decisions / wall, 1) if wall > 0 else None,
+        "decisions_per_s": round(output.attempts / wall, 1) if wall > 0 else None,
         # High-water mark of the process, which may have done other runs before.
         "max_rss_kib": _peak_memory_kib(),
         **output.timing,

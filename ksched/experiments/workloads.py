@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
 from functools import cache, lru_cache, partial
@@ -181,7 +181,7 @@ class Workloads:
         self._summary = cache(self._summarize)
         self._table_source = cache(lambda jobs, options: table_source(jobs, json.loads(options), folder))
         self._proposal = cache(self._shared_proposal)
-        self._table_seed = cache(lambda source: table_seed(self._build(source, "")))
+        self.table_seed = cache(lambda source: table_seed(self._build(source, "")))
         self._samples: defaultdict[str, TableSample] = defaultdict(TableSample)
         self.nodes = cache(self._all_nodes)
 
@@ -191,8 +191,8 @@ class Workloads:
         found = self._resolved.get(keys[0]) or self._resolved.get(keys[1]) or self._resolve(fragment, seed)
         windows = (found.replicate or {}).get("windows")
         self._resolved[keys[bool(found.replicate and not windows)]] = found
-        if (found.replicate or {}).get("kind") == TABLE:  # it has a seed of its own
-            return found
+        if _is_trace_itself(found.replicate or {}):  # it has one seed, whatever else tests it
+            return replace(found, seed=DEFAULT_SEED)
         if not windows:
             return replace(found, seed=seed)
         with _located(fragment):
@@ -248,7 +248,7 @@ class Workloads:
         if len(model.files) < 2:
             return self._source(model, None)
         tables = (model.model_copy(update=model.keys_of_table(file)) for file in model.files)
-        return min((self._source(table, None) for table in tables), key=self._table_seed)
+        return min((self._source(table, None) for table in tables), key=self.table_seed)
 
     def release(self) -> None:
         """Free the trace that was loaded last."""
@@ -287,6 +287,8 @@ class Workloads:
                     "shortest-oracle, or write `replay: {estimates: history}` in an experiment file",
                 )
             replay = replay.model_copy(update={"estimates": estimates.without_limits()})
+        elif estimates is not None and trace.has_all_time_limits:  # then both values of `missing` give one run
+            replay = replay.model_copy(update={"estimates": estimates.model_copy(update={"missing": "none"})})
         if replay.start == "recorded" and not trace.has_recorded_nodes:
             hint = "use the history of a cluster, or start: empty"
             where = fragment.where(("replay", "start"))
@@ -325,7 +327,7 @@ class Workloads:
         warnings = sample.add(label, self.load(whole.trace), fragment.where((key,)))
         summary = replace(whole.trace, name=shared_name(model.files), records=(*whole.trace.records, *warnings))
         replicate = {"kind": TABLE, "index": seed, "label": label}
-        return replace(whole, trace=summary, replicate=replicate, seed=self._table_seed(summary.source))
+        return replace(whole, trace=summary, replicate=replicate)
 
     def is_replayed_whole(self, fragment: Fragment) -> bool:
         """Return whether a trace is replayed beside its replicates. A mistake is left to :meth:`resolve`."""
@@ -456,6 +458,14 @@ class Workloads:
         if options.cells:
             replicate["nodes"] = len(cluster_nodes(trace))
         return replace(whole, trace=summary, seed=seed, replicate=replicate)
+
+
+def _is_trace_itself(replicate: Mapping[str, Any]) -> bool:
+    """Return whether a replicate is one of several tables, or the whole replay beside draws or separate periods."""
+    if replicate.get("kind") == TABLE:
+        return True
+    has_whole_replay = replicate.get("kind") == SEPARATE_PERIOD or "resampled" in replicate
+    return has_whole_replay and replicate["index"] == replicates.RECORDED_SEED
 
 
 def _horizon_us(replay: dict[str, Any]) -> int | None:

@@ -32,7 +32,7 @@ from ksched.gym.actions import Actions
 from ksched.gym.levels import Level
 from ksched.gym.rewards import Episode, OfResults, Reference, Step, Stepwise, primary_reward, reward_of
 from ksched.runs.feature import Setup
-from ksched.runs.route import Route
+from ksched.runs.route import NOT_TRIED, Route
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import Simulation, setup_of
 from ksched.runs.source import trace_of
@@ -217,7 +217,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         self._episodes, self._reward, self._actions = episodes, episodes.reward, actions
         self._run: RunT | None = None
         self._setups: dict[int, Setup] = {}
-        self._route = Route(may_loop=self._may_loop)
+        self._route = Route(not_looped=None if self._may_loop else NOT_TRIED)
         self._warned: set[str] = set()
 
     def _set_shapes(self, unscaled: Mapping[str, tuple[int, ...]] = {}, **shapes: tuple[int, ...]) -> None:
@@ -245,8 +245,8 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         """
         super().reset(seed=seed)
         number, spec = self._episodes.choose(seed, self.np_random)
-        if not self._reward.reads_decisions:
-            spec = spec.recording("none")
+        # An episode cannot be simulated again without its agent.
+        spec = spec.recording("counted" if self._reward.reads_decisions else "none")
         self._taken, self._earned = list[int](), 0.0
         return self._begin(number, spec)
 
@@ -303,7 +303,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         setup = setup_of(self._with_agent(spec), like=self._setups[self._number])
         sampled = isinstance(self._reward, OfResults)
         with ignoring_division_by_zero, setup.copy.resumed():
-            simulation = self._route.simulation(spec, setup, takes_samples=sampled)
+            simulation = Simulation.on(self._route, spec, setup, takes_samples=sampled)
             with simulation.unknown_names, simulation.showing_features():
                 self._run = run = self._paused(simulation)
                 for action in self._taken:

@@ -23,12 +23,13 @@ from ksched.experiments.expand import expand_first_seed
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
+from ksched.experiments.study.defaults.suitability import Obstacles
 from ksched.experiments.study.metrics import require_values
 from ksched.experiments.study.policy_traits import policy_traits
 from ksched.experiments.workloads import Workloads
 from ksched.framework.configure import registry
 from ksched.framework.configure.global_generators import seed_generators
-from ksched.objective.outcome import BASELINE, CALLER, NEEDS_ROLLOUT, Candidate, Outcome, Problem
+from ksched.objective.outcome import BASELINE, CALLER, Candidate, Outcome, Problem
 from ksched.question import FEW_WAITING, MEAN_JCT, MEAN_WAIT
 from ksched.report.analysis.eligibility import Eligibility
 from ksched.report.analysis.grid import Grid
@@ -65,6 +66,7 @@ class Judge:
 
     def __init__(self, problem: Problem) -> None:
         self._problem, self._inputs = problem, Inputs()
+        self._obstacles = problem.obstacles or Obstacles()
         self._warnings: dict[str, None] = {}
         """The warnings about the input, and about the runs of the policy that was last simulated."""
         self._installed_metrics = cache(all_metrics)
@@ -138,6 +140,7 @@ class Judge:
             )
 
     def _plan(self, experiment: Experiment) -> Plan:
+        experiment = replace(experiment, choices=self._problem.choices)
         return make_plan(experiment, data=self._problem.data, many=True, workloads=self._workloads, only_draws=True)
 
     def _measured(self, plan: Plan, label: str) -> Grid:
@@ -155,12 +158,14 @@ class Judge:
             first = self._default_plan
             kubernetes = first.runs[0].spec.config["cluster"]["kubernetes"]
             traits = policy_traits(expand_first_seed(given)[0].policy, given.folder, first.cluster, kubernetes)
-            if traits.sizing and self._problem.with_rollout is not None:
-                raise InputError(NEEDS_ROLLOUT)
+            self._obstacles.check("the candidate", traits)
             fragment, _ = baseline.complete(given.axes["policy"].values[0].value, traits.own_keys, traits.lacks_scores)
             keys = self._keys_with(_CANDIDATE, fragment)
         plan = self._plan(self._inputs.experiment(keys, _CANDIDATE))
         grid = self._measured(plan, _CANDIDATE)
+        obstacle = self._obstacles.estimates
+        if obstacle and any(run.facts.get("reads_filled_estimates") for run in _runs_of(grid)):
+            raise obstacle.error("the candidate")
         for name, advice in INPUT_ADVICE.items():
             if baseline is not None and any(name in lacked_inputs(run) for run in _runs_of(grid)):
                 raise InputError(f"the candidate needs {name}, which this replay lacks", hint=advice)

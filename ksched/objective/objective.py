@@ -8,7 +8,7 @@ import sys
 import tempfile
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import chdir, suppress
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -30,10 +30,9 @@ from ksched.experiments.study.metrics import experiment_metrics, goal_of
 from ksched.experiments.study.planner import Planner, to_stderr
 from ksched.experiments.tune_keys import Limits
 from ksched.experiments.workloads import TraceFragment
-from ksched.objective.outcome import BASELINE, CALLER, NEEDS_ROLLOUT, Candidate, Outcome, Problem
+from ksched.objective.outcome import BASELINE, CALLER, Candidate, Outcome, Problem
 from ksched.objective.workers import Workers
 from ksched.objects.machinery.quantity import Quantity
-from ksched.report.analysis.primary import is_reference
 from ksched.report.metrics.registry import Function, Metric, all_metrics
 from ksched.traces.edit import edit_trace
 from ksched.traces.edit.own_cluster import OwnCluster
@@ -57,7 +56,7 @@ class Objective:
         workload: As for :func:`ksched.evaluate`.
         nodes: A node table, which replaces the workload's own nodes.
         metric: The metric to optimize: a name, a reference, or a metric with a direction. By default, it is the
-            primary metric of a comparison of node scores.
+            primary metric of a comparison of node scores. A workload with several goals, such as deadlines, needs it.
         metrics: Further metrics for ``outcome.metrics``: names, references or functions.
         limits: The worst acceptable value of some metrics, by name: a number, or "baseline" for the baseline's.
             ``{"preferences_met": 90}`` makes it an error to meet fewer than 90% of the preferences.
@@ -119,14 +118,7 @@ class Objective:
         unresolved = search_experiment(BASELINE, baseline, workload, nodes, keys, CALLER)
         planner = plan_search(unresolved, data, functions, notify=to_stderr)
         experiment = _of_baseline(planner, holds_out=bool(holdout))
-        with_rollout = None
-        if planner.study and planner.study.unused_rollout:
-            with_rollout = plain_keys(unresolved) | {"right_sizing": planner.study.unused_rollout}
-        written = experiment.document.data
-        has_own_metrics = bool(functions or written.get("metrics")) or any(map(is_reference, [*texts, *limits]))
-        has_own_metrics |= metric is None and any(map(is_reference, written.get("primary", ())))
-        self._prepare = partial(_prepared, data=data, keeps_decisions=has_own_metrics)
-        keys = _with_traces(_with_price_edit(written), self._prepare)
+        keys = _with_traces(_with_price_edit(experiment.document.data), partial(_prepared, data=data))
         if metric is None:
             texts.insert(0, primary_metric(planner, CALLER, "metric="))
         experiment_metrics(experiment, functions, texts, CALLER)
@@ -142,14 +134,13 @@ class Objective:
             )
         self.direction: Literal["minimize", "maximize"] = "minimize" if better == "lower" else "maximize"
         self._held_out_seeds = seeds[len(seeds) - holdout :]
-        self._own_seeds = slice(-holdout or None)
         self._set_up(
             Problem(
                 keys=keys,
                 metric=texts[0],
                 metrics=tuple(texts[1:]),
                 functions=cloudpickle.dumps(functions),
-                seeds=seeds[self._own_seeds],
+                seeds=seeds[: len(seeds) - holdout],
                 folder=Path.cwd(),
                 data=None if data is None else Path(data),
                 import_path=tuple(map(os.path.abspath, sys.path)),
@@ -159,7 +150,8 @@ class Objective:
                 has_default_metric=is_automatic,
                 limits=limits,
                 baseline=planner.study and planner.study.baseline,
-                with_rollout=with_rollout,
+                obstacles=planner.study and planner.study.obstacles,
+                choices=planner.experiment.choices,
             )
         )
         self.notes = self._workers.notes
@@ -171,40 +163,7 @@ class Objective:
         self._baseline = self._workers.baseline
         self.seeds = [int(seed) for seed in problem.seeds]
         self._held_out: Objective | None = None
-        self._for_sizing: Objective | None = None
-        self._has_values = False
         self._warned: set[str] = set()
-
-    def _variant(self, problem: Problem, own_seeds: slice) -> Objective:
-        """Return an objective like this one, for another problem."""
-        other = object.__new__(Objective)
-        other.direction = self.direction
-        other.notes = self.notes
-        other._prepare = self._prepare
-        other._held_out_seeds = ()
-        other._own_seeds = own_seeds
-        other._set_up(problem)
-        other._warned = self._warned
-        return other
-
-    def _with_rollout(self) -> Objective:
-        """Return the objective of the candidates that set requests. A search of scores never pays for it."""
-        if self._for_sizing is not None:
-            return self._for_sizing
-        problem = self._problem
-        assert problem.with_rollout is not None
-        with chdir(problem.folder):
-            unresolved = Inputs().experiment(dict(problem.with_rollout), CALLER)
-            planner = plan_search(unresolved, problem.data, cloudpickle.loads(problem.functions), notify=to_stderr)
-            experiment = _of_baseline(planner, holds_out=False)
-            keys = _with_traces(_with_price_edit(experiment.document.data), self._prepare)
-        seeds = tuple(experiment.axis_values[SEED])[self._own_seeds]
-        if not seeds:
-            raise InputError("all seeds of the rollout are held out", where=CALLER, hint="pass seed=range(1, 13)")
-        assert planner.study is not None
-        problem = replace(problem, keys=keys, metric=keys["primary"][0], seeds=seeds, baseline=planner.study.baseline)
-        self._for_sizing = self._variant(replace(problem, with_rollout=None), self._own_seeds)
-        return self._for_sizing
 
     def _warn(self, warnings: Iterable[str]) -> None:
         """Print each warning once: a search repeats a mistake in many candidates."""
@@ -218,8 +177,13 @@ class Objective:
         if not self._held_out_seeds:
             raise InputError("no seeds are held out", where=CALLER, hint="pass holdout=2, for example")
         if self._held_out is None:
-            last_seeds = slice(-len(self._held_out_seeds), None)
-            self._held_out = self._variant(replace(self._problem, seeds=self._held_out_seeds), last_seeds)
+            other = object.__new__(Objective)
+            other.direction = self.direction
+            other.notes = self.notes
+            other._held_out_seeds = ()
+            other._set_up(replace(self._problem, seeds=self._held_out_seeds))
+            other._warned = self._warned
+            self._held_out = other
         return self._held_out
 
     def __call__(self, candidate: Any) -> Outcome:
@@ -272,23 +236,6 @@ class Objective:
     def _answers(
         self, candidates: Iterable[tuple[int, Candidate]], jobs: int | None, executor: str
     ) -> dict[int, Outcome | str]:
-        """Measure each candidate in the study that a comparison would give it."""
-        if self._problem.with_rollout is None:
-            return self._own_answers(candidates, jobs, executor)
-        candidates = list(candidates)
-        answers = self._own_answers(candidates, jobs, executor)
-        self._has_values |= any(isinstance(answer, Outcome) for answer in answers.values())
-        if sizers := [(number, candidate) for number, candidate in candidates if answers[number] == NEEDS_ROLLOUT]:
-            answers |= self._with_rollout()._own_answers(sizers, jobs, executor)
-        if self._has_values and self._for_sizing is not None:
-            option = f"right_sizing={self._problem.with_rollout['right_sizing']}"
-            problem = "candidates that set requests are measured after their rollout, and others on the whole trace"
-            self._warn([f"{problem}; to rank both kinds together, pass {option}"])
-        return answers
-
-    def _own_answers(
-        self, candidates: Iterable[tuple[int, Candidate]], jobs: int | None, executor: str
-    ) -> dict[int, Outcome | str]:
         if executor == PROCESSES:
             return dict(self._workers.answers(candidates, jobs or default_jobs()))
         if not (isinstance(executor, str) and executor.startswith("dask://")):
@@ -304,8 +251,8 @@ class Objective:
     def close(self) -> None:
         """Stop the worker processes, as the end of Python does. A later call starts new ones."""
         self._workers.close()
-        for variant in filter(None, (self._held_out, self._for_sizing)):
-            variant.close()
+        if self._held_out is not None:
+            self._held_out.close()
 
     def __enter__(self) -> Self:
         return self
@@ -388,14 +335,9 @@ def _with_price_edit(keys: dict[str, Any]) -> dict[str, Any]:
     return _with_traces(others, lambda trace: merge(trace, {"edit": {"prices": keys["prices"]}}))
 
 
-def _prepared(trace: dict[str, Any], *, data: Path | str | None, keeps_decisions: bool) -> dict[str, Any]:
-    """Convert the files that a trace is read from once, here: their readers start threads, which rule out a fork.
-
-    Decisions are stored only on request or for custom metrics, since no built-in metric reads them.
-    """
+def _prepared(trace: dict[str, Any], *, data: Path | str | None) -> dict[str, Any]:
+    """Convert the files that a trace is read from once, here: their readers start threads, which rule out a fork."""
     trace = with_own_replicates(trace)
-    if not keeps_decisions:
-        trace = trace | {"replay": {"decisions": "none", **trace.get("replay", {})}}
     with suppress(InputError, ValidationError):  # the workers report a mistake with its key
         given = TraceFragment.model_validate(trace)
         edits = given.edits(Path.cwd())

@@ -8,12 +8,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
 if TYPE_CHECKING:
+    from ksched.experiments.file import Choice
+    from ksched.experiments.study.defaults.suitability import Obstacles
     from ksched.experiments.study.policy_traits import Baseline
 
 CALLER = "ksched.Objective"
 BASELINE = "baseline"
-NEEDS_ROLLOUT = "the candidate sets requests, and needs a rollout"
-"""A worker's answer for a candidate that belongs to :attr:`Problem.with_rollout`."""
 
 
 @dataclass(frozen=True)
@@ -58,8 +58,10 @@ class Problem:
     limits: Mapping[str, float | Literal["baseline"]] = field(default_factory=dict)
     baseline: Baseline | None = None
     """Completes each candidate, unless the defaults are fixed."""
-    with_rollout: Mapping[str, Any] | None = None
-    """The unresolved keys of the study that measures a candidate which sets requests, if that is another one."""
+    obstacles: Obstacles | None = None
+    """The kinds of candidates that its model does not suit, unless the defaults are fixed."""
+    choices: tuple[Choice, ...] = ()
+    """The keys that ksched chose."""
 
 
 @dataclass(frozen=True)

@@ -1,6 +1,7 @@
 """The advantages that a policy had in a run, which a report has to disclose.
 
 ``foresight`` is "exact" if it read the true run times, and "derived" if it read estimates that were made from them.
+``reads_filled_estimates`` says that it read time limits, of which some were filled in.
 ``unscored`` lists the default scores that it lacks although the input has preferences for them. ``has_own_score`` says
 that a user's score may stand in their place.
 ``running_pods`` counts the pods that had a node when the trace began, and ``observed_us`` is the length of a history.
@@ -30,6 +31,8 @@ def disclosures_of(setup: Setup, run_times_read: Collection[str], preferred_scor
     disclosures: dict[str, Any] = {}
     if foresight := _foresight(setup, run_times_read):
         disclosures["foresight"] = foresight
+    if ESTIMATED_RUN in run_times_read and (setup.replay or {}).get("estimates", {}).get("missing") == "longest":
+        disclosures["reads_filled_estimates"] = True
 
     if setup.is_timed and (running_pods := len(start_nodes(setup.trace()))):
         disclosures["running_pods"] = running_pods

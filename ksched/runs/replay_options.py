@@ -72,11 +72,11 @@ class ReplayOptions(Options):
     estimates: Estimates | None = Field(
         None, description="timestamp: run time estimates available to policies; default: none"
     )
-    decisions: Literal["all", "counted", "none"] = Field(
-        "counted",
-        description="rows of the table `decisions`: placements, and the failures that say something new, with a "
-        "`count` of their repeats (counted); one per scheduling attempt (all), which is slow if many pods wait; or no "
-        "rows there and in `events` (none), which is fastest. `explain`, `life` and `diff` then simulate the run again",
+    decisions: Literal["all", "counted", "none"] | None = Field(
+        None,
+        description="what to store in the tables `decisions` and `events`: nothing, so that reading them simulates the "
+        "run again (none, the default); placements, and the failures that say something new, with a `count` of their "
+        "repeats (counted); or one row per scheduling attempt (all), which is slow if many pods wait",
     )
     max_pods: PositiveInt = Field(
         DEFAULT_MAX_PODS, description="pod slots of nodes for which the trace gives none (110, as a kubelet has)"
@@ -105,7 +105,7 @@ class ReplayOptions(Options):
         options: dict[str, Any] = {"mode": mode, "max_pods": self.max_pods}
         if self.gpus == "claims":
             options["gpus"] = self.gpus
-        if self.decisions != "counted":
+        if self.decisions is not None:
             options["decisions"] = self.decisions
         for name in type(self).model_fields:
             value = getattr(self, name)

@@ -1,33 +1,33 @@
-"""Take the fastest route for a run that its caller advances, and a fuller one if that leaves out what the run needs."""
+"""Take the fastest route that a run allows, and start again on a fuller one if that leaves out what the run needs."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import TypeVar
 
-from ksched.runs.direct.cluster import full_model_reasons
-from ksched.runs.direct.omitted import LeavesTableLoop, NeedsFullModel, watching_for_handovers
-from ksched.runs.feature import Setup
-from ksched.runs.run_spec import RunSpec
-from ksched.runs.simulation import Simulation, setup_of
+from ksched.runs.direct.omitted import LeavesTableLoop, NeedsFullModel, OmittedFieldRead, watching_for_handovers
 
 T = TypeVar("T")
+NOT_TRIED = "the caller does not use it"
+"""The reason for which a caller rules out a route from the start."""
 
 
+@dataclass
 class Route:
-    """The table loop if a run ``may_loop``, then the rest of the direct path, and then the full model."""
+    """The table loop, then the rest of the direct path, and then the full model, at first without needless writes.
 
-    def __init__(self, *, may_loop: bool = False) -> None:
-        self._may_loop = may_loop
-        self.may_be_direct = True
+    Each attribute is None while a shortcut is open to the run, and otherwise the reason why it is not.
 
-    def simulation(self, spec: RunSpec, setup: Setup | None = None, *, takes_samples: bool = True) -> Simulation:
-        """Begin the run. Call this within :meth:`follow`."""
-        setup = setup or setup_of(spec)
-        direct = self.may_be_direct and not any(full_model_reasons(setup))
-        return Simulation(
-            spec, _ignore, setup=setup, direct=direct, takes_samples=takes_samples, may_loop=self._may_loop
-        )
+    Attributes:
+        not_looped: Why it cannot take the table loop.
+        not_direct: Why it cannot take the direct path.
+        observer: Why the full model has to make every write.
+    """
+
+    not_looped: str | None = NOT_TRIED
+    not_direct: str | None = None
+    observer: str | None = NOT_TRIED
 
     def follow(self, action: Callable[[], T], restart: Callable[[], object] = lambda: None) -> T:
         """Return the result of an action on the run. Whenever that leaves its route, ``restart`` and repeat it."""
@@ -39,12 +39,17 @@ class Route:
                         restart()
                     return action()
             except NeedsFullModel as reason:
-                if not self.may_be_direct:
-                    raise
-                self.may_be_direct = self._may_loop and isinstance(reason, LeavesTableLoop)
-                self._may_loop = False
+                self._leave(reason)
                 is_first = False
 
-
-def _ignore(done: int, total: int) -> None:
-    pass
+    def _leave(self, reason: NeedsFullModel) -> None:
+        if isinstance(reason, LeavesTableLoop) and self.not_looped is None:
+            self.not_looped = str(reason)
+        elif self.not_direct is None:
+            self.not_direct = str(reason)
+            if isinstance(reason, OmittedFieldRead):  # the field is right only if no write is left out
+                self.observer = self.observer or str(reason)
+        elif self.observer is None:
+            self.observer = str(reason)
+        else:
+            raise reason

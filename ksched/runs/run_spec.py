@@ -115,6 +115,11 @@ class RunSpec:
         stored = self.config.get("policy", {}).get("external")
         return None if stored is None else ExternalScheduler(**stored)
 
+    @property
+    def decisions(self) -> str:
+        """Its value of ``replay.decisions``."""
+        return decisions_of(self.config)
+
     def recording(self, decisions: str) -> RunSpec:
         """Return the same run with another value of ``replay.decisions``."""
         return replace(self, config={**self.config, "replay": {**self.config["replay"], "decisions": decisions}})
@@ -123,6 +128,11 @@ class RunSpec:
     def group(self) -> str:
         """Equal for runs with the same arrivals: trace, replay and seed. No part of the identity."""
         return json.dumps([self.trace, self.config.get("replay"), self.seed], sort_keys=True)
+
+
+def decisions_of(config: Mapping[str, Any]) -> str:
+    """Return which decisions a run records. Releases up to 0.17 left out the value ``counted``."""
+    return str(config.get("replay", {}).get("decisions", "counted"))
 
 
 @dataclass(frozen=True)

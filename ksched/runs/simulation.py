@@ -37,7 +37,7 @@ from ksched.runs.direct.loop.conditions import table_jobs
 from ksched.runs.direct.loop.driver import TableDriver
 from ksched.runs.direct.loop.job_loop import JobLoop
 from ksched.runs.direct.loop.table_loop import TableLoop
-from ksched.runs.direct.omitted import LeavesTableLoop, NeedsFullModel, OmittedFieldRead, watching_for_handovers
+from ksched.runs.direct.omitted import LeavesTableLoop
 from ksched.runs.disclosures import disclosures_of
 from ksched.runs.drivers import MODES, Driver
 from ksched.runs.feature import Feature, Setup, feature_classes
@@ -49,6 +49,7 @@ from ksched.runs.recording.pod_slots import slot_warnings
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.recording.recorder import Recorder, original_names, submitter_table
 from ksched.runs.recording.request_rate import RequestRate, controller_warnings
+from ksched.runs.route import Route
 from ksched.runs.run_spec import Progress, RunOutput, RunSpec
 from ksched.runs.slowness import slowness_warnings
 from ksched.runs.source import Source, expected_pods, release_trace, setup_source, shapes, trace_of
@@ -110,42 +111,25 @@ def _simulate_once(spec: RunSpec, progress: Progress, profile_plugins: bool) -> 
 
 
 def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, log: Path | None) -> RunOutput:
-    """Take the fastest way that the run allows. If a plugin reads what that leaves out, start again with more."""
-    not_direct = observer = "the kernel's events are logged" if log is not None else None
-    not_looped = None
-    while True:
-        with _fresh_setup(spec) as setup:
-            not_direct = not_direct or next(full_model_reasons(setup), None)
-            observer = observer or next(message_observers(setup), None)
-            try:
-                with rare_collections(), watching_for_handovers(), logged_kernel(log) as kernel:
-                    simulation = Simulation(
-                        spec, progress, kernel, setup=setup, direct=not_direct is None, may_loop=not_looped is None
-                    )
-                    not_looped = not_looped or simulation.not_looped
-                    if profile_plugins and not_direct is None and not_looped is None:
-                        raise LeavesTableLoop("the plugins are profiled")
-                    is_unobserved = not_direct is not None and observer is None
-                    with omitting_refreshes(simulation.cluster) if is_unobserved else nullcontext():
-                        output = _complete(simulation, profile_plugins, observer)
-                    del simulation  # before the collection
-            except LeavesTableLoop as error:
-                not_looped = str(error)
-                continue
-            except NeedsFullModel as error:
-                if not_direct is None:
-                    not_direct = str(error)
-                    if isinstance(error, OmittedFieldRead):
-                        observer = observer or not_direct
-                elif observer is None:
-                    observer = str(error)
-                else:
-                    raise
-                continue
-        if not_direct is None:
-            reason = IN_TABLE_LOOP if not_looped is None else f"not in the table loop: {not_looped}"
-            return replace(output, path="direct", path_reason=reason)
-        return replace(output, path_reason=not_direct)
+    """Take the fastest route that the run allows."""
+    logged = None if log is None else "the kernel's events are logged"
+    profiled = "the plugins are profiled" if profile_plugins else None
+    route = Route(not_looped=profiled, not_direct=logged, observer=logged)
+
+    def attempt() -> RunOutput:
+        with _fresh_setup(spec) as setup, logged_kernel(log) as kernel:
+            route.observer = route.observer or next(message_observers(setup), None)
+            simulation = Simulation.on(route, spec, setup, progress=progress, kernel=kernel)
+            is_unobserved = route.not_direct is not None and route.observer is None
+            with omitting_refreshes(simulation.cluster) if is_unobserved else nullcontext():
+                return _complete(simulation, profile_plugins, route.observer)
+
+    with rare_collections():
+        output = route.follow(attempt)
+    if route.not_direct is not None:
+        return replace(output, path_reason=route.not_direct)
+    reason = IN_TABLE_LOOP if route.not_looped is None else f"not in the table loop: {route.not_looped}"
+    return replace(output, path="direct", path_reason=reason)
 
 
 @contextmanager
@@ -256,6 +240,32 @@ class Simulation:
             seed_generators(spec.seed)
             self._build(spec, progress, kernel, setup, direct, takes_samples)
 
+    @classmethod
+    def on(
+        cls,
+        route: Route,
+        spec: RunSpec,
+        setup: Setup | None = None,
+        *,
+        progress: Progress = lambda done, total: None,
+        kernel: Kernel | None = None,
+        takes_samples: bool = True,
+    ) -> Simulation:
+        """Begin a run on a route, and note there which shortcuts it cannot take. Call this within ``route.follow``."""
+        setup = setup or setup_of(spec)
+        route.not_direct = route.not_direct or next(full_model_reasons(setup), None)
+        simulation = cls(
+            spec,
+            progress,
+            kernel,
+            setup=setup,
+            direct=route.not_direct is None,
+            takes_samples=takes_samples,
+            may_loop=route.not_looped is None,
+        )
+        route.not_looped = route.not_looped or simulation.not_looped
+        return simulation
+
     def _build(
         self, spec: RunSpec, progress: Progress, kernel: Kernel | None, setup: Setup, direct: bool, takes_samples: bool
     ) -> None:
@@ -295,7 +305,7 @@ class Simulation:
             shapes(self.trace),
             probes,
             spec.folder,
-            decisions="all" if spec.external else options.get("decisions", "counted"),
+            decisions="all" if spec.external else spec.decisions,
             requests=RequestRate(ignored_limit, model.instances),
             takes_samples=takes_samples,
         )

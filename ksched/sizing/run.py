@@ -6,11 +6,12 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
+from ksched.common.documents import merge
 from ksched.common.files import scratch_folder
 from ksched.common.result_directory.layout import INPUTS
 from ksched.errors import InputError
 from ksched.experiments.evaluation.run import check_jobs, inline_experiment
-from ksched.experiments.file import SEED, Experiment
+from ksched.experiments.file import SEED, Experiment, plain_keys, rewritten
 from ksched.experiments.identity import ID_LENGTH, sha256
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
@@ -138,6 +139,8 @@ def capacity(
             f"{'is needed' if where == 'target' else 'cannot be used'}: {obstacle}", where=where, hint=hint
         )
     if experiment.defaults is None:
+        # The search changes the nodes, so the recorded ones may be gone.
+        experiment = _starting_empty(experiment) if plan.selected[0].trace["mode"] == "timestamp" else experiment
         plan = _plan(Planner(experiment, data=data, purpose=Purpose.SIZING, metrics=functions).experiment, data)
     return search_replays(
         plan,
@@ -152,6 +155,13 @@ def capacity(
         jobs=jobs,
         progress=progress,
     )
+
+
+def _starting_empty(experiment: Experiment) -> Experiment:
+    """Set ``replay.start``, unless the user did."""
+    keys = plain_keys(experiment)
+    keys["trace"] = merge({"replay": {"start": "empty"}}, experiment.axes["trace"].values[0].value)
+    return rewritten(experiment, keys, "from an empty cluster")
 
 
 def _names(given: str | Sequence[str]) -> list[str]:

@@ -49,6 +49,8 @@ TABLES = (
 )
 OPTIONAL_TABLES = TABLES[TABLES.index("fragmentation") :]
 """A run has these only if its experiment uses what they describe."""
+DECISION_TABLES = ("decisions", "events")
+"""A run stores these only on request. Otherwise reading them simulates it again."""
 INPUTS = "inputs"
 ORIGIN = "origin.json"
 """Where the experiment file, its data and the directory itself were."""

@@ -15,16 +15,16 @@ from ksched.common.result_directory.layout import SEPARATE_PERIOD
 from ksched.common.warning_record import warning_line
 from ksched.errors import InputError
 from ksched.experiments.evaluation.result import Evaluation
-from ksched.experiments.executors import PROCESSES, default_jobs
+from ksched.experiments.executors import PROCESSES
 from ksched.experiments.file import SEED, Experiment, ExperimentKeys
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan
 from ksched.experiments.store import ResultStore
+from ksched.experiments.study.conduct import conduct
 from ksched.experiments.study.flags import label_of_names, unused_label
 from ksched.experiments.study.metrics import experiment_metrics, require_values
-from ksched.experiments.study.planner import Planner, run_in_scratch, to_stderr
-from ksched.experiments.study.running import run_plan
-from ksched.experiments.sweep import Sweep, warn_of_private_changes
+from ksched.experiments.study.planner import Planner, to_stderr
+from ksched.experiments.sweep import warn_of_private_changes
 from ksched.framework.configure.plugin_modules import check_no_plugin_import, unload_files
 from ksched.framework.configure.private_copy import is_isolating, without_isolation
 from ksched.report.analysis.primary import NamedMetrics
@@ -115,29 +115,19 @@ def evaluate(
         planner = Planner(experiment, data=data, metrics=functions, notify=to_stderr if progress else None)
         primary = experiment_metrics(planner.experiment, functions)
         require_values(planner.plan(), primary, experiment.document.where(("primary",)))
-        run = partial(
-            _run,
-            output=output,
+        sweep = conduct(
+            planner,
+            None if output is None else Path(output),
+            before_runs=partial(_warn_without_verdict, planner),
             jobs=inputs.usable_jobs(jobs),
             executor=executor,
             progress=progress,
-            outlook=planner.outlook,
+            find_divergences=is_isolating(),
         )
-        run_first = partial(run, find_divergences=False)
-        planner.settle_runs(run_first)
-        planner.try_requests(run_first, inputs.usable_jobs(jobs) or default_jobs())
-        primary = experiment_metrics(planner.experiment, functions)
-        if progress and (obstacle := why_no_verdict(planner.plan(), primary)):
-            to_stderr(warning_line(obstacle))
-        sweep = planner.finish(run(planner.plan(), find_divergences=is_isolating()), run_first)
     warn_of_private_changes(sweep)
     sweep.raise_failures()
     if progress:
         sys.stderr.writelines(f"{warning_line(text)}\n" for text in disclosures(sweep.results))
-    if experiment.exports:
-        from ksched.report.export.load_curves import write_exports
-
-        write_exports(sweep.directory)
     return Evaluation(sweep, functions)
 
 
@@ -155,12 +145,9 @@ def _lending(inputs: Inputs) -> Iterator[None]:
         unload_files()  # later runs must not start from what these have left
 
 
-def _run(
-    plan: Plan, *, output: Path | str | None, jobs: int | None, executor: str, find_divergences: bool, **options: Any
-) -> Sweep:
-    if output is None:
-        return run_in_scratch(plan, jobs=jobs, executor=executor, **options)
-    return run_plan(plan, output, jobs=jobs, executor=executor, find_divergences=find_divergences, **options)
+def _warn_without_verdict(planner: Planner, plan: Plan) -> None:
+    if planner.notify is not None and (obstacle := why_no_verdict(plan, planner.named_metrics())):
+        planner.send([warning_line(obstacle)])
 
 
 def why_no_verdict(plan: Plan, metrics: NamedMetrics) -> str:

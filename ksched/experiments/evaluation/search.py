@@ -49,6 +49,10 @@ def plan_search(
 def primary_metric(planner: Planner, caller: str, option: str) -> str:
     """Return the first metric that a report of a settled study would test, as the experiment names it."""
     experiment = planner.experiment
+    if planner.study is not None and planner.study.other_goals:
+        goals = ", ".join([*planner.study.question.metrics[:1], *planner.study.other_goals])
+        problem = f"a policy for this workload may have one of several goals, so name its metric: {goals}"
+        raise InputError(problem, where=caller, hint=f"choose one with {option}")
     named = experiment.document.data.get("primary") or experiment.asks
     if planner.study is None and not named:
         baseline = {axis: [value] for axis, value in experiment.baseline.items()}

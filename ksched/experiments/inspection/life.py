@@ -29,7 +29,7 @@ from ksched.experiments.inspection.stored import LifeEvent, TableRow, describe_d
 from ksched.framework import ClusterEvent, Decision, SchedulingQueue
 from ksched.framework.queue import Place
 from ksched.objects import KubeObject, Pod
-from ksched.runs.route import Route
+from ksched.runs.route import NOT_TRIED, Route
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import Simulation, setup_of
 from ksched.tables import PodView
@@ -140,7 +140,7 @@ def _life_on_route(run: RecordedRun, spec: RunSpec, pods: Sequence[TableRow]) ->
     if len(pods) == 1 and pods[0]["outcome"] in _UNINTERRUPTED:
         with suppress(InputError):
             return route.follow(lambda: _simulated_life(run, spec, pods, route))
-    route.may_be_direct = False
+    route.not_direct = NOT_TRIED
     return _simulated_life(run, spec, pods, route)
 
 
@@ -169,7 +169,7 @@ def _simulated_life(run: RecordedRun, spec: RunSpec, pods: Sequence[TableRow], r
 
     with rare_collections():
         recording = with_decisions(spec)
-        simulation = route.simulation(recording, replace(setup_of(recording), followed_job=pods[0]["workload"]))
+        simulation = Simulation.on(route, recording, replace(setup_of(recording), followed_job=pods[0]["workload"]))
         check_schedule = ScheduleCheck(run, simulation, stop_us) if run.omits_decisions else None
         with closing(simulation.cluster) as cluster, simulation.resumed():
             for scheduler in cluster.schedulers:

@@ -97,7 +97,7 @@ class LoopAnswers:
     def replay(self, spec: RunSpec) -> None:
         """Collect them from a replay that records no decisions, and ends with the last of them."""
         with suppress(NeedsFullModel), rare_collections(), ignoring_division_by_zero, watching_for_handovers():
-            simulation = Route(may_loop=True).simulation(spec.recording("none"), takes_samples=False)
+            simulation = Simulation.on(Route(not_looped=None), spec.recording("none"), takes_samples=False)
             with closing(simulation.cluster) as cluster, simulation.resumed():
                 if simulation.loop is not None:
                     self.watch(simulation)

@@ -32,7 +32,7 @@ from ksched.experiments.inspection.specs import spec_of
 from ksched.framework import Decision
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.runs.direct.omitted import LeavesTableLoop
-from ksched.runs.route import Route
+from ksched.runs.route import NOT_TRIED, Route
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import IN_TABLE_LOOP, Simulation
 
@@ -283,7 +283,7 @@ def _mismatch(difference: str) -> InputError:
 
 def with_decisions(spec: RunSpec) -> RunSpec:
     """Return a run that records its decisions: ``counted`` replaces ``none``, which has the same schedule."""
-    return spec.recording("counted") if spec.config["replay"].get("decisions") == "none" else spec
+    return spec.recording("counted") if spec.decisions == "none" else spec
 
 
 def took_table_loop(run: RecordedRun) -> bool:
@@ -310,9 +310,9 @@ def recall(
         return run
     rebuilt = run.spec or spec_of(run, experiment=experiment, data=data)
     run = replace(run, spec=rebuilt)
-    route = Route(may_loop=took_table_loop(run))
+    route = Route(not_looped=None if took_table_loop(run) else NOT_TRIED)
     with rare_collections(), ignoring_division_by_zero:
-        table = route.follow(lambda: _decisions(run, route.simulation(with_decisions(rebuilt)), until_us, watch))
+        table = route.follow(lambda: _decisions(run, Simulation.on(route, with_decisions(rebuilt)), until_us, watch))
     return replace(run, recalled=table)
 
 

@@ -23,7 +23,7 @@ from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.experiments.file import SEED
 from ksched.experiments.plan import describe_run
-from ksched.runs.run_spec import RunSpec
+from ksched.runs.run_spec import RunSpec, decisions_of
 from ksched.traces.replaying.specs import object_name
 
 RowFilter = Callable[[pa.RecordBatch], pa.BooleanArray]
@@ -37,7 +37,7 @@ class RecordedRun:
     run_id: str
     axes: Mapping[str, str]
     recalled: pa.Table | None = field(default=None, repr=False)
-    """Replaces the empty table ``decisions``; see :mod:`ksched.experiments.inspection.recorded_choices`."""
+    """Its decisions, if it stored none; see :mod:`ksched.experiments.inspection.recorded_choices`."""
     spec: RunSpec | None = field(default=None, repr=False)
     """Its inputs, if they have been rebuilt."""
     run_code: bool | None = field(default=None, repr=False)
@@ -46,7 +46,7 @@ class RecordedRun:
     @property
     def omits_decisions(self) -> bool:
         """Whether it stored no decisions, and they have not been recovered."""
-        return self.recalled is None and self.facts.get("config", {}).get("replay", {}).get("decisions") == "none"
+        return self.recalled is None and decisions_of(self.facts.get("config", {})) == "none"
 
     @property
     def folder(self) -> Path:
@@ -65,6 +65,8 @@ class RecordedRun:
 
     def rows(self, table: str, keep: RowFilter | None = None, columns: list[str] | None = None) -> list[dict[str, Any]]:
         """Read rows of one of its tables, as they were stored."""
+        if table == "decisions" and self.omits_decisions:
+            return []
         if table == "decisions" and self.recalled is not None:
             batches = (self.recalled if columns is None else self.recalled.select(columns)).to_batches()
             return [row for batch in batches for row in (batch.filter(keep(batch)) if keep else batch).to_pylist()]

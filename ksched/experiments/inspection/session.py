@@ -37,6 +37,7 @@ from ksched.runs.direct.omitted import NeedsFullModel
 from ksched.runs.policies import ClusterTraits, complete
 from ksched.runs.route import Route
 from ksched.runs.run_spec import RunOutput, RunSpec
+from ksched.runs.simulation import Simulation
 from ksched.tables import PodView
 from ksched.units import SECOND
 
@@ -91,7 +92,7 @@ class RunSession:
         """Number of decisions made; also the number of the next one, its ``seq`` in the table ``decisions``."""
         self.decision: Decision | None = None
         """The decision made last."""
-        self._simulation = self._route.simulation(with_decisions(self.spec))
+        self._simulation = Simulation.on(self._route, with_decisions(self.spec))
         self._check_schedule = None if self._schedule_of is None else ScheduleCheck(self._schedule_of, self._simulation)
         self._scheduler = self._simulation.scheduler
         if self._scheduler.peers:

@@ -22,7 +22,7 @@ from ksched.common.files import read_json
 from ksched.common.foreign_code import NoConsent
 from ksched.common.power.options import EnergyOptions
 from ksched.common.result_directory.consent import code_named_by
-from ksched.common.result_directory.layout import ORIGIN, TABLE, kubernetes_of, possible_places
+from ksched.common.result_directory.layout import ORIGIN, WARMED_UP, kubernetes_of, possible_places
 from ksched.common.result_directory.migrations import has_comparable_prices, implied_config, implied_trace_keys
 from ksched.common.result_directory.moved_files import moved_file, with_moved_files
 from ksched.errors import InputError
@@ -47,7 +47,7 @@ from ksched.framework.configure.private_copy import own_copy
 from ksched.runs.builder import source_hashes
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.replay_options import ReplayOptions
-from ksched.runs.run_spec import RunSpec, SchedulerSource
+from ksched.runs.run_spec import RunSpec, SchedulerSource, decisions_of
 from ksched.runs.simulation import setup_of
 from ksched.traces.table_source import source_name
 
@@ -220,8 +220,8 @@ def _rebuilt(run: RecordedRun, file: Path, data: Path | str | None, read: ReadSt
     replicate = facts["config"].get("replicate") or {}
     if "windows" in replicate:
         seed = 1  # every window selects the same run
-    elif replicate.get("kind") == TABLE:
-        seed = replicate["index"]  # the seed of its run follows from its content
+    elif replicate.get("kind") != WARMED_UP:
+        seed = replicate.get("index", seed)  # a table, or the trace itself, runs with another seed than selects it
 
     def plan(policy: Mapping[str, Any]) -> RunSpec:
         fragments = {"policy": policy, "trace": trace, "cluster": cluster}
@@ -242,6 +242,7 @@ def _rebuilt(run: RecordedRun, file: Path, data: Path | str | None, read: ReadSt
 def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
     planned = replace(planned, axes=dict(run.axes), uncached=tuple(run.facts.get("uncached_plugins", ())))
     planned = replace(planned, seed=run.facts["seed"], keeps_starts=bool(run.facts.get("keeps_starts")))
+    planned = planned.recording(decisions_of(run.facts["config"]))
     if planned.run_id == run.run_id:
         # Another ID tells the callers that this is not exactly the recorded run.
         return replace(planned, run_id=f"{run.run_id}-changed") if is_outdated(planned, run.facts) else planned

@@ -91,9 +91,7 @@ class Draft:
 
     def _set(self, setting: Setting) -> None:
         first, *path = setting.key.split(".")
-        value = setting.value
-        for step in reversed(path):
-            value = {step: value}
+        value = nested(path, setting.value)
         if not path:
             self.keys[first] = value
         elif first == "axes":
@@ -132,6 +130,13 @@ class _Resolved(Document):
     def _origin(self, path: Sequence[str | int]) -> KeyPath:
         axis_value = tuple(path[:3])
         return (*self._origins.get(axis_value, axis_value), *path[3:])
+
+
+def nested(path: Sequence[str], value: Any) -> Any:
+    """Put a value under the keys of a path."""
+    for key in reversed(path):
+        value = {key: value}
+    return value
 
 
 def _one_line(value: Any) -> str:

@@ -33,6 +33,7 @@ class Fact(Enum):
     """Something that only a replay can reveal. The value completes "a first replay shows ..."."""
 
     INPUTS = "what the policy reads"
+    ESTIMATES = "whether the policy reads estimates"
     AT_ONCE = "whether all jobs are submitted at once"
     WAITS = "whether jobs wait under the baseline"
     OVERFULL = "whether pods are left without a node"
@@ -97,7 +98,8 @@ class Facts:
 
     Attributes:
         measured: For each fact one of the records above, a bool, for PERIODS the obstacle or "", for
-            OVERLOAD the metric or "", for INPUTS their names, and for a panel its ranking or None.
+            OVERLOAD the metric or "", for INPUTS their names, for ESTIMATES the policy or "", and for a panel its
+            ranking or None.
         open: The assumed ones, in the order in which they were needed.
     """
 

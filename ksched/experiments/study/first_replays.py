@@ -56,6 +56,7 @@ class FirstReplays:
         """Make the replays that reveal a fact, and return it."""
         measures: dict[Fact, Callable[[], Any]] = {
             Fact.INPUTS: self._inputs,
+            Fact.ESTIMATES: self._reader_of_estimates,
             Fact.AT_ONCE: self._arrive_at_once,
             Fact.WAITS: self._waits,
             Fact.OVERLOAD: self._overload,
@@ -84,6 +85,12 @@ class FirstReplays:
     def _inputs_of(self, experiment: Experiment, policies: Collection[str]) -> frozenset[str]:
         replays = first_replays(self._plan(experiment), self._run, {"policy": policies, **self._every_table()})
         return frozenset(name for replay in replays for name in replay.run.facts.get("inputs_read", ()))
+
+    def _reader_of_estimates(self) -> str:
+        """Name the baseline or a policy under study that reads time limits of which some were filled in."""
+        policies = (*self._study.studied, self._study.baseline.label)
+        runs = [replay.run for replay in self._replays({"policy": policies, **self._every_table()})]
+        return next((run.axes["policy"] for run in runs if run.facts.get("reads_filled_estimates")), "")
 
     def _arrive_at_once(self) -> bool:
         return all(replay.replicas["t_submit_us"].nunique() == 1 for replay in self._of_baseline())
@@ -144,7 +151,7 @@ class FirstReplays:
         return {SEED: plan.experiment.axis_values[SEED]} if has_periods(plan, TABLE) else {}
 
     def _others_wait(self) -> bool:
-        leading = {*self._study.experiment.axis_values["policy"][:2], *self._study.studied}
+        leading = self._study.studied or self._study.experiment.axis_values["policy"][:2]
         return any(map(waiting_share, self._replays({"policy": leading, **self._every_table()})))
 
     def _stops(self) -> Stops:
@@ -183,7 +190,11 @@ class FirstReplays:
         return RecordMatch(recorded, values[spreading], values[packing])
 
     def _periods(self) -> str:
-        return why_periods_fail(self._run(self._plan(self._study.experiment)))
+        plan = self._plan(self._study.experiment)
+        policies = self._deciding_policies()
+        results = self._run(first_runs(plan, {"policy": policies}))
+        finished = tuple(run for run in results.finished if run.axes["policy"] in policies)
+        return why_periods_fail(replace(results, finished=finished))
 
     def _replays(self, wanted: Mapping[str, Collection[str]]) -> list[RunTables]:
         return first_replays(self._plan(self._study.experiment), self._run, wanted)
@@ -274,6 +285,8 @@ def why_periods_fail(results: Results) -> str:
         totals_s = []
         for policy in grid.policies:
             periods = grid.runs_of(workload, policy)
+            if not periods:  # a rival, which does not decide how the others are tested
+                continue
             waits = period_waits(RunTables(whole_replay(periods[0])), periods)
             totals_s.append(waits.totals_s)
             if waits.is_congested and policy in deciding:

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -27,11 +26,11 @@ from ksched.experiments.inspection.specs import one_cell
 from ksched.experiments.plan import make_plan
 from ksched.experiments.size_axis import with_size_axis
 from ksched.experiments.store import ResultStore
+from ksched.experiments.study.conduct import conduct
 from ksched.experiments.study.facts import Purpose
 from ksched.experiments.study.flags import FIRST_LINE, TraceStudy, experiment_of_trace
 from ksched.experiments.study.overrides import Overridden
 from ksched.experiments.study.planner import Planner, run_in_scratch, to_stderr
-from ksched.experiments.study.running import run_plan
 from ksched.experiments.sweep import Sweep, default_output, warn_of_private_changes
 from ksched.experiments.workloads import Workloads
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
@@ -172,13 +171,10 @@ def run_experiment(
         given = given_experiment(Path(experiment), data=data)
         purpose = purpose_of(Path(experiment))
     planner = Planner(given, data=data, purpose=purpose, many=many, notify=to_stderr if progress else None)
-    options: dict[str, Any] = {"executor": executor, "progress": progress, "profile_plugins": profile_plugins}
-    if not only:
-        options["outlook"] = planner.outlook
-    run: Callable[..., Sweep] = partial(run_plan, output=output, jobs=jobs, **options)
-    run_first = partial(run, find_divergences=False)
-    planner.settle_runs(run_first)
-    sweep = planner.finish(run(planner.plan(only)), run_first)
+    directory = Path(output or default_output(given.name))
+    sweep = conduct(
+        planner, directory, only=only, jobs=jobs, executor=executor, progress=progress, profile_plugins=profile_plugins
+    )
     warn_of_private_changes(sweep)
     return sweep
 

@@ -6,7 +6,6 @@ Resolving needs the metrics, and so pandas. It is imported late, since a run wit
 from __future__ import annotations
 
 import sys
-import time
 import warnings
 from collections.abc import Callable, Iterable
 from contextlib import nullcontext, suppress
@@ -17,11 +16,8 @@ from typing import TYPE_CHECKING, Any
 
 from ksched.common import features
 from ksched.common.files import scratch_folder
-from ksched.common.nouns import count
-from ksched.common.plugin_warnings import is_about_plugin
 from ksched.common.result_directory.layout import PANEL, ResultDirectory
-from ksched.common.stored_notes import run_warnings
-from ksched.experiments.file import SEED, Experiment
+from ksched.experiments.file import Experiment
 from ksched.experiments.identity import ID_LENGTH, canonical_json, sha256
 from ksched.experiments.plan import Plan, PlannedRun, Resolved, check_size, make_plan, with_follow_ups
 from ksched.experiments.reuse import current_state, is_outdated
@@ -31,8 +27,6 @@ from ksched.experiments.study.outlook import StudyOutlook
 from ksched.experiments.study.running import run_plan
 from ksched.experiments.sweep import Sweep, create_store, with_earlier_runs
 from ksched.experiments.workloads import Workloads
-from ksched.question import WAITS
-from ksched.traces.replicates import RECORDED_SEED
 
 if TYPE_CHECKING:
     from ksched.experiments.study.defaults import Study
@@ -41,7 +35,6 @@ if TYPE_CHECKING:
     from ksched.report.metrics.registry import Function, Metric
 
 
-_LONG_WAIT_S = 1800
 _MAX_KEPT_PODS = 10_000
 """A larger trace is freed between two plans, since the runs need its memory."""
 
@@ -67,6 +60,7 @@ class Planner:
         notify: Gets each message once; None for no messages.
 
     Attributes:
+        given: The experiment as the user wrote it.
         study: The resolved study, given the facts so far; None with ``defaults: fixed``.
         run_ids: The runs that its first replays have made.
         outlook: For :func:`run_plan`, if all runs of the study are to be made.
@@ -83,10 +77,10 @@ class Planner:
         notify: Callable[[Message], None] | None = None,
     ) -> None:
         check_size(given, many)
-        self._given = given
+        self.given = given
         self._data = None if data is None else Path(data)
         self._metrics = tuple(metrics)
-        self._notify = notify
+        self.notify = notify
         self._notified: set[Message] = set()
         self._workloads = Workloads(given.folder, self._data)
         self._resolved = Resolved()
@@ -94,19 +88,21 @@ class Planner:
         self._facts: dict[Fact, Any] = {}
         self._panel_runs: tuple[PlannedRun, ...] = ()
         self.run_ids: list[str] = []
-        self.outlook = StudyOutlook(lambda: self._plan(self.experiment), self._named_metrics)
+        self.outlook = StudyOutlook(lambda: self._plan(self.experiment), self.named_metrics)
         self.study: Study | None = None
         if given.defaults != "fixed":
+            from ksched.experiments.study.defaults.per_workload import choose_models
             from ksched.experiments.study.defaults.policies import with_given_roles
             from ksched.experiments.study.request import Request
 
             self._request = with_given_roles(Request(given, self._workloads, purpose, self._metrics))
+            self._model = choose_models(given, self._workloads)
             self._resolve()
 
     @property
     def experiment(self) -> Experiment:
         """The experiment with all its keys."""
-        return self._given if self.study is None else self.study.experiment
+        return self.given if self.study is None else self.study.experiment
 
     @property
     def open_facts(self) -> tuple[Fact, ...]:
@@ -116,12 +112,12 @@ class Planner:
     @property
     def needs_first_replays(self) -> bool:
         """Whether the open facts may change the runs. Otherwise they only choose the metric, in :meth:`finish`."""
-        return bool(self.open_facts) and (self._request.adds_runs or self._request.model_needs_facts)
+        return bool(self.open_facts) and self._request.adds_runs
 
     def plan(self, only: Iterable[str] = ()) -> Plan:
         """Plan the experiment, and select some runs as :func:`make_plan` does."""
         plan = self._plan(self.experiment, tuple(only))
-        self._send(choice.reason for choice in plan.choices)
+        self.send(choice.reason for choice in plan.choices)
         ranking = self._facts.get(Fact.JOINED_PANEL) or self._facts.get(Fact.PANEL)
         return replace(plan, panel=ranking.to_json(), panel_runs=self._panel_runs) if ranking else plan
 
@@ -139,53 +135,16 @@ class Planner:
             metrics = self._request.metrics.known
             if fact in PANELS:
                 # A built-in policy that cannot run on this workload only loses its place in the panel.
-                run_panel = self._counting(run, may_fail=True)
+                run_panel = self.counting(run, may_fail=True)
                 self._facts[fact], self._panel_runs = rank_panel(self.study, metrics, self._plan, run_panel, stored)
-                if self._facts.get(Fact.PERIODS) == "":  # they must suit the new rival too
-                    del self._facts[Fact.PERIODS]
             else:
-                self._facts[fact] = FirstReplays(self.study, metrics, self._plan, self._counting(run)).measure(fact)
+                self._facts[fact] = FirstReplays(self.study, metrics, self._plan, self.counting(run)).measure(fact)
             self._resolve()
 
     def settle_runs(self, run: Callable[[Plan], Sweep], directory: Path | None = None) -> None:
         """Like :meth:`settle`, but only if that decides which runs are made."""
         if self.needs_first_replays:
             self.settle(run, directory)
-
-    def try_requests(self, run: Callable[[Plan], Sweep], workers: int) -> None:
-        """Replay the baseline and the policies that set requests once, and send what they saved and risked.
-
-        A policy that could not act is thus reported before the other runs.
-        """
-        study = self.study
-        if study is None or not (study.sizers and study.question.metrics) or self._notify is None:
-            return
-        if study.baseline.label in study.sizers:  # there is nothing to compare it with
-            return
-        from ksched.experiments.study.first_replays import describe_first_saving, first_replays
-
-        plan = self.plan()
-        if len(plan.experiment.axis_values[SEED]) == 1:
-            return
-        made_before = len(self.run_ids)
-        policies = (study.baseline.label, *study.sizers)
-        self.outlook.shows_values = False
-        started = time.monotonic()
-        replays = first_replays(plan, self._counting(run), {"policy": policies})
-        round_s = time.monotonic() - started
-        for replay in replays:
-            self._send(record for record in run_warnings(replay.run.facts) if is_about_plugin(record))
-        if len(self.run_ids) > made_before and len(replays) == len(policies):
-            name, _, part = study.question.metrics[0].partition(".")
-            replays.sort(key=lambda replay: policies.index(replay.run.axes["policy"]))
-            self._send([describe_first_saving(replays, self._request.metrics.known[name], part)])
-            # The other runs are taken to be like these. The patches of each policy are replayed too.
-            later_runs = len(plan.due) - len(replays) + len(study.sizers) * len(plan.experiment.axis_values[SEED])
-            self._send(
-                _long_wait(
-                    self._given, later_runs, later_runs * round_s / max(workers, len(self.run_ids) - made_before)
-                )
-            )
 
     def recall(self, directory: Path) -> None:
         """Settle as far as the finished runs of a result directory allow. Nothing is simulated, or written there."""
@@ -198,29 +157,6 @@ class Planner:
 
         with suppress(_NotStored):
             self.settle_runs(reopen)
-
-    def preview(self, run: Callable[[Plan], Sweep]) -> None:
-        """Replay the trace itself under every policy, and send its values before the runs that only test them."""
-        if self.study is None or not self.study.question.metrics or self.study.question.topic is WAITS:
-            return
-        if self.study.sizers or not self._request.adds_runs:
-            return
-        from ksched.experiments.study.first_replays import describe_values, first_replays
-
-        plan = self.plan()
-        first_seed, *other_seeds = plan.experiment.axis_values[SEED]
-        if first_seed != str(RECORDED_SEED) or not other_seeds:
-            return
-        name, _, part = self.study.question.metrics[0].partition(".")
-        metric = self._request.metrics.known[name]
-        made_before = len(self.run_ids)
-        replays = first_replays(plan, self._counting(run), {})
-        if len(self.run_ids) == made_before or len(replays) > len(plan.experiment.axis_values["policy"]):
-            return
-        if values := describe_values(replays, metric, part):
-            self.outlook.shows_values = False
-            kind = plan.selected[0].config.get("replicate", {}).get("kind", "seed")
-            self._send([f"{values}; testing that over {count(len(other_seeds), kind)}"])
 
     def finish(self, sweep: Sweep, run: Callable[[Plan], Sweep]) -> Sweep:
         """Make the follow-ups of the last sweep with ``run``, and count them and the first replays among its runs."""
@@ -278,12 +214,13 @@ class Planner:
             sweep = run(plan)
         return sweep
 
-    def _named_metrics(self) -> NamedMetrics:
+    def named_metrics(self) -> NamedMetrics:
+        """Return the known metrics, and the primary ones."""
         from ksched.experiments.study.metrics import experiment_metrics
 
         return experiment_metrics(self.experiment, self._metrics)
 
-    def _counting(self, run: Callable[[Plan], Sweep], *, may_fail: bool = False) -> Callable[[Plan], Results]:
+    def counting(self, run: Callable[[Plan], Sweep], *, may_fail: bool = False) -> Callable[[Plan], Results]:
         """Wrap ``run`` so that it adds to :attr:`run_ids`, and raises InputError if a run fails that may not."""
 
         def run_and_open(plan: Plan) -> Results:
@@ -298,8 +235,8 @@ class Planner:
     def _resolve(self) -> None:
         from ksched.experiments.study.defaults import resolve
 
-        self.study = resolve(self._request, self._facts)
-        self._send(self.study.messages)
+        self.study = resolve(self._request, self._model, self._facts)
+        self.send(self.study.messages)
 
     def _plan(self, experiment: Experiment, only: tuple[str, ...] = (), *, is_silent: bool = False) -> Plan:
         """Plan an experiment once. What a silent plan resolves is not kept, so that its warnings come with the next."""
@@ -316,31 +253,18 @@ class Planner:
         self._plans[key] = plan
         return plan
 
-    def _send(self, messages: Iterable[Message]) -> None:
+    def send(self, messages: Iterable[Message]) -> None:
+        """Pass on the messages that are new."""
         for message in messages:
-            if self._notify is not None and message not in self._notified:
+            if self.notify is not None and message not in self._notified:
                 self._notified.add(message)
-                self._notify(message)
-
-
-def _long_wait(given: Experiment, runs: int, seconds: float) -> list[Message]:
-    """Name the ways to an earlier answer, if it will take long."""
-    from ksched.experiments.study.flags import advice
-
-    if seconds < _LONG_WAIT_S:
-        return []
-    once = advice(given, "--draws 0", "replicates: {draws: 0}")
-    no_rival = advice(given, "--rival none", "rivals: []")
-    wait = (
-        f"at this pace, the other {runs} replays take about {seconds / 60:.0f} min, and Ctrl-C keeps the finished ones"
-    )
-    return [f"{wait}; {once} and {no_rival} need fewer, and --executor dask://HOST:PORT uses more machines"]
+                self.notify(message)
 
 
 def run_in_scratch(plan: Plan, **options: Any) -> Sweep:
     """Run a plan in a directory that lasts until Python exits, with the ``options`` of :func:`run_plan`."""
-    options = {"jobs": 1, "progress": False, "cache": scratch_folder() / "runs", **options}
-    return run_plan(plan, _scratch_directory(plan), find_divergences=False, **options)
+    options = {"jobs": 1, "progress": False, "cache": scratch_folder() / "runs", **options, "find_divergences": False}
+    return run_plan(plan, _scratch_directory(plan), **options)
 
 
 def _scratch_directory(plan: Plan) -> Path:

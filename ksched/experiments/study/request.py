@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterable, Mapping
 from copy import copy
-from functools import cache, cached_property, partial
+from functools import cached_property, partial
 from typing import Any, TypeVar
 
 from ksched.common.documents import validated
@@ -13,22 +13,15 @@ from ksched.errors import InputError
 from ksched.experiments.expand import Cell, Fragment, expand_first_seed
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.study.facts import Purpose
+from ksched.experiments.study.given_trace import GivenTrace, stated_values
 from ksched.experiments.study.metrics import experiment_metrics
 from ksched.experiments.study.policy_traits import PolicyTraits, policy_traits
-from ksched.experiments.workloads import TraceFragment, Workloads, study_traits
+from ksched.experiments.workloads import Workloads
 from ksched.question import BY_DEADLINES, BY_RUN_TIMES, BY_WATTS, Workload, shared_traits, workload_of
 from ksched.report.metrics.registry import Function, Metric
 from ksched.runs.cluster_options import ClusterOptions
-from ksched.runs.policies import ClusterTraits
 from ksched.runs.policies.recorded_queues import KUEUE
-from ksched.traces.analysis.load import capacities, requests
 from ksched.traces.analysis.traits import has_power_data
-from ksched.traces.edit.prices import priced
-from ksched.traces.edit.rollouts import has_rollouts
-from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
-from ksched.traces.named.named_workloads import is_named_workload
-from ksched.traces.replaying.submission_order import lacks_arrival_times
-from ksched.traces.replicates import own_cells, suggest_replicates
 from ksched.traces.times import first_submission, recorded_stays, services, usage_span
 from ksched.traces.trace import Trace, valid, workload_rows
 from ksched.traces.usage_windows import has_pod_usage
@@ -42,112 +35,6 @@ _AGENTS = (Purpose.NODE_AGENT, Purpose.JOB_AGENT)
 T = TypeVar("T")
 _MIN_WARM_UP_H = 6
 """An autoscaler needs some hours to remove the spare nodes of a recorded cluster."""
-
-
-class GivenTrace:
-    """One value of the axis ``trace``. If other axes change it, its first variant stands for all.
-
-    Attributes:
-        trace: Its tables, after the edits.
-        mode: Its replay mode; "" if another axis varies that.
-        keys: Its first variant, without the key ``replicates``.
-        highest_load: The greatest factor on its arrival rate.
-        own_cells: The ``replicates`` of a named workload that has cells; otherwise None.
-        suggest_replicates: :func:`ksched.traces.replicates.suggest_replicates` for this trace.
-    """
-
-    def __init__(self, name: str, fragments: list[Fragment], workloads: Workloads, experiment: Experiment) -> None:
-        self.name = name
-        self._fragments = fragments
-        variants = [validated(TraceFragment, one.with_keys({"replicates": None})) for one in fragments]
-        self.keys = variants[0]
-        self.highest_load = max(variant.edit.load or 1 for variant in variants)
-        source = workloads.unedited(self.keys, fragments[0].where())
-        try:
-            self.trace = workloads.edited(self.keys)
-        except InputError:
-            if experiment.prices and not self.keys.edits(experiment.folder).node_sources():
-                _check_prices(source, self.keys.edit.located(experiment.folder).prices, experiment)
-            raise
-        self.traits = study_traits(self.trace)
-        self.is_generated = source.manifest.generator is not None
-        self.has_rollouts = bool(has_rollouts(source.workloads).any())
-        modes = {variant.replay.mode_for(self.trace.manifest.replay_mode) for variant in variants}
-        self.mode = modes.pop() if len(modes) == 1 else ""
-        if self.mode == "snapshot" and is_cluster(self.trace):
-            require_nodes(self.trace)
-        self.cluster = ClusterTraits.of_trace(self.trace).in_replay({"mode": self.mode, "gpus": self.keys.replay.gpus})
-        # A generator draws first, and the edits follow.
-        sampled = source if self.is_generated else self.trace
-        self.own_cells = own_cells(sampled)
-        self.suggest_replicates = cache(lambda draws, method: suggest_replicates(sampled, draws, method=method))
-
-    @property
-    def is_timed(self) -> bool:
-        """Whether it is replayed by its own clock."""
-        return self.mode == "timestamp"
-
-    @property
-    def has_tables(self) -> bool:
-        """Whether it lists several tables as its replicates. The first stands for all."""
-        return len(self.keys.files) > 1
-
-    @property
-    def has_other_tables(self) -> bool:
-        """Whether it also stands for tables that were not read: its replicates, or those that another axis names."""
-        return self.has_tables or any(len(self.values(key)) > 1 for key in ("path", "jobs", "name"))
-
-    @property
-    def is_recorded_batch(self) -> bool:
-        """Whether it is a log of jobs that run to completion."""
-        if self.is_generated or is_cluster(self.trace) or not self.is_timed:
-            return False
-        completes = valid(self.trace.pods, "run_us") & ~services(self.trace)[workload_rows(self.trace)]
-        return bool(completes.mean() > 0.9)
-
-    @cached_property
-    def has_open_order(self) -> bool:
-        """Whether neither the trace nor the user determines the order of its workloads."""
-        if "given" in self.values("replay.order"):
-            return False
-        # A named workload has a published order, and each draw of a generator has its own.
-        if self.is_generated or is_named_workload(self.trace):
-            return False
-        return lacks_arrival_times(self.trace, self.mode)
-
-    @property
-    def order_draws(self) -> int:
-        """The number of draws that the user asked for, if they can only be orders; otherwise 0."""
-        match self.values("replicates"):
-            case [{"draws": int(count), **others}] if count > 0 and not others and self.has_open_order:
-                return 0 if self.has_tables else count
-        return 0
-
-    @cached_property
-    def filled_resource(self) -> str | None:
-        """The resource to fill: GPUs if pods request any, otherwise the one with the highest relative demand."""
-        if self.mode != "inflate":
-            return None
-        if self.keys.replay.resource:
-            return self.keys.replay.resource
-        capacity = capacities(self.trace)
-        demand = {name: asked.sum() / capacity[name] for name, asked in requests(self.trace).items() if capacity[name]}
-        if demand.get("gpu"):
-            return "gpu"
-        return max(demand, key=demand.__getitem__, default="cpu")
-
-    def values(self, key: str) -> list[Any]:
-        """List the distinct values that the user gave to a dotted key."""
-        return _values(self._fragments, key)
-
-
-def _check_prices(trace: Trace, prices: Mapping[str, float] | str, experiment: Experiment) -> None:
-    """Report a mistake in the prices at the key or option that gave them, unless it is in their file."""
-    try:
-        priced(trace.tables(), prices)
-    except InputError as error:
-        where = error.where or experiment.document.where(("prices",))
-        raise InputError(error.message, where=where, hint=error.hint) from None
 
 
 class Request:
@@ -216,11 +103,6 @@ class Request:
         return self.purpose is Purpose.JOB_AGENT or any(policy.orders_jobs for policy in self.schedulers)
 
     @property
-    def model_needs_facts(self) -> bool:
-        """Whether a first replay may change what is simulated: the recorded start, or the rule for preemptions."""
-        return self.is_timed and (self.has_quotas or any(given.traits.is_running_today for given in self.traces))
-
-    @property
     def is_survey(self) -> bool:
         """Whether no policy is under study, so that shipped ones are compared."""
         return not (self.is_search or self.given.focus or self.studied)
@@ -258,9 +140,10 @@ class Request:
         return self.is_timed and bool(has_usage)
 
     @property
-    def sets_requests(self) -> bool:
-        """Whether a listed policy sets requests."""
-        return any(policy.sizing for policy in self.policies.values())
+    def studies_requests(self) -> bool:
+        """Whether the first policy under study sets requests, or gets them from the baseline. No other one counts."""
+        deciding = (self.baseline, *list(self.studied)[:1])
+        return any(self.policies[label].sizing for label in deciding if label in self.policies)
 
     @cached_property
     def usage_hours(self) -> tuple[float, float]:
@@ -305,15 +188,10 @@ class Request:
             return True
         return any(valid(given.trace.workloads, "deps").any() for given in self.traces)
 
-    @cached_property
+    @property
     def rolls_out_requests(self) -> bool:
         """Whether new requests are rolled out once."""
-        return bool(self.cluster_values("right_sizing") or (self.sets_requests and self.usual_rollout))
-
-    def feature_key(self, name: str) -> str:
-        """Return the dotted key of a feature's options, which may be at the top level or in the cluster."""
-        axis = self.given.axes.get(name)
-        return name if axis and axis.target == name else f"cluster.{name}"
+        return bool(self.cluster_values("right_sizing") or (self.studies_requests and self.usual_rollout))
 
     @property
     def keys(self) -> Mapping[str, Any]:
@@ -338,7 +216,7 @@ class Request:
 
     def cluster_values(self, key: str) -> list[Any]:
         """List the distinct values that the user gave to a dotted key of the cluster."""
-        return [value for value in _values(self._clusters, key) if value is not None]
+        return [value for value in stated_values(self._clusters, key) if value is not None]
 
     def _cells_with(self, axis: str, value: str) -> list[Cell]:
         return [cell for cell in self.cells if cell.axes[axis] == value]
@@ -376,13 +254,6 @@ def _readable(names: Iterable[str], read: Callable[[str], T]) -> dict[str, T]:
 
 def _distinct(fragments: Iterable[Fragment]) -> list[Fragment]:
     return list({repr(fragment.data): fragment for fragment in fragments}.values())
-
-
-def _values(fragments: Iterable[Fragment], key: str) -> list[Any]:
-    values: list[Any] = [fragment.data for fragment in fragments]
-    for step in key.split("."):
-        values = [value[step] for value in values if isinstance(value, dict) and step in value]
-    return list({repr(value): value for value in values}.values())
 
 
 def _oldest_job_h(trace: Trace, hour: int) -> int:

@@ -11,8 +11,6 @@ from typing import Any, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
-import pyarrow as pa
-import pyarrow.compute as pc
 
 from ksched.common import features
 from ksched.common.accounting.states import WAITING_FOR_DEPENDENCY
@@ -108,49 +106,25 @@ STILL_COMPARED = (
 
 @dataclass
 class Refusals:
-    """Counts of node rejections in runs that placed no pod."""
+    """Why runs placed no pod: the pods of the largest run by their reason."""
 
-    nodes: int = 0
-    """Maximum nodes evaluated in one decision."""
-    counts: Counter[tuple[str, str]] = field(default_factory=Counter)
-    """(plugin, reason) -> nodes rejected."""
     reasons: Counter[str] = field(default_factory=Counter)
-    """The pods of the largest run by their reason, for runs that stored no decisions."""
 
     def add(self, run: RunTables) -> None:
-        """Count the decisions of one more run."""
+        """Count the pods of one more run."""
         reasons = Counter(run.replicas["reason"].dropna())
         del reasons[WAITING_FOR_DEPENDENCY]
         # Replicates repeat the same pods, so their counts do not add up.
         if reasons.total() > self.reasons.total():
             self.reasons = reasons
-        for decisions in run.run.batches("decisions", ["evaluated", "rejections", "count"]):
-            self.nodes = max(self.nodes, pc.max(decisions["evaluated"]).as_py() or 0)
-            each = pa.Table.from_struct_array(pc.list_flatten(decisions["rejections"]))
-            rejected = each["nodes"].cast(pa.int64())
-            if "count" in decisions.schema.names:  # one row stands for several identical attempts
-                repeats = decisions["count"].take(pc.list_parent_indices(decisions["rejections"]))
-                rejected = pc.multiply(rejected, repeats)
-            groups = each.append_column("rejected", rejected).group_by(["plugin", "reason"], use_threads=False)
-            for row in groups.aggregate([("rejected", "sum")]).to_pylist():
-                self.counts[row["plugin"], row["reason"]] += row["rejected_sum"]
 
     def sentence(self) -> str:
-        """Summarize the rejections: "all 1,213 nodes rejected by SsdMemory: no SSD"."""
-        if not self.counts and self.reasons:
-            reason, pods = self.reasons.most_common(1)[0]
-            total = self.reasons.total()
-            return f"{reason} (pods: {pods:,})" if pods == total else f"{reason} (pods: {pods:,} of {total:,})"
-        if not self.counts:
+        """Give the commonest reason: "SsdMemory: no SSD (pods: 40)"."""
+        if not self.reasons:
             return "no node was evaluated"
-        (plugin, reason), most = self.counts.most_common(1)[0]
-        total = self.counts.total()
-        if most == total:
-            nodes = "the only node" if self.nodes == 1 else f"all {self.nodes:,} nodes"
-            return f"{nodes} rejected by {plugin}: {reason}"
-        others = [f"{name}: {cause}" for (name, cause), _ in self.counts.most_common(3)[1:]]
-        share = f"{100 * most / total:.0f}%"
-        return f"every node rejected, {share} of them by {plugin}: {reason}; others by {', '.join(others)}"
+        reason, pods = self.reasons.most_common(1)[0]
+        total = self.reasons.total()
+        return f"{reason} (pods: {pods:,})" if pods == total else f"{reason} (pods: {pods:,} of {total:,})"
 
 
 def placed_nothing(run: RunTables) -> bool:

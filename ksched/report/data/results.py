@@ -35,7 +35,7 @@ from ksched.common.files import read_json
 from ksched.common.nouns import did_you_mean
 from ksched.common.result_directory.axes import axis_columns, check_axis, check_value, displaced_columns, result_columns
 from ksched.common.result_directory.frames import to_pandas
-from ksched.common.result_directory.layout import OPTIONAL_TABLES, TABLE, TABLES, WARMED_UP
+from ksched.common.result_directory.layout import DECISION_TABLES, OPTIONAL_TABLES, TABLE, TABLES, WARMED_UP
 from ksched.common.result_directory.migrations import MIGRATED_TABLES, added_columns
 from ksched.errors import InputError
 from ksched.report.data import counting
@@ -153,7 +153,9 @@ class Run:
         """Read a table like :meth:`table`, as Arrow."""
         if table in self.deferred_tables:
             return self._complete(table, columns)
-        if table in MIGRATED_TABLES:
+        if table in DECISION_TABLES and self.config.get("replay", {}).get("decisions") == "none":
+            derived = self._replayed(table)
+        elif table in MIGRATED_TABLES:
             derived = self._migrated(table)
         elif table in _ACCOUNTS and table not in self.counts:
             derived = self._derive_accounts()[table]
@@ -191,6 +193,13 @@ class Run:
         if table not in self._completed:
             self._completed[table] = completed(self._spec_for(table), table, self._read(table))
         return self._completed[table].select(stored.column_names)
+
+    def _replayed(self, table: str) -> pa.Table:
+        from ksched.experiments.inspection.deferred_tables import decision_tables
+
+        if table not in self._completed:
+            self._completed.update(decision_tables(self._spec_for(table), table, self._read("pods")))
+        return self._completed[table]
 
     def _spec_for(self, table: str) -> RunSpec:
         from ksched.experiments.inspection.deferred_tables import stored_spec

@@ -219,14 +219,16 @@ class Recorder:
         """Return the result tables by name, after :meth:`finish`. The arguments are those of PodLog.to_arrow."""
         demand = self.pods.demand(as_tried=self.arrives_when_tried)
         events = self.failures.finish()
-        return {
+        tables = {
             "pods": self.pods.to_arrow(self.nodes.versions, original_names, can_end=can_end),
             "nodes": self._final_nodes,
-            "decisions": self.decisions.finished(),
             "samples": self.samples.to_arrow(demand),
-            "events": events,
             **{name: probe_table(probe, self._probed, demand[:, GPU]) for name, probe in self._probes.items()},
         }
+        if self.keeps_decisions:
+            tables["decisions"] = self.decisions.finished()
+            tables["events"] = events
+        return tables
 
 
 def original_names(trace: Trace) -> pa.Table:

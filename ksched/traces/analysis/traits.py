@@ -16,6 +16,7 @@ from ksched.traces.recorded.recorded_placement import start_nodes
 from ksched.traces.replaying.dependencies import has_dependencies, has_transfers
 from ksched.traces.replaying.images import has_image_sizes
 from ksched.traces.replaying.nodes import VM_SLOTS, cluster_nodes
+from ksched.traces.replaying.specs import pod_priorities
 from ksched.traces.schema import WorkloadKind
 from ksched.traces.speeds import has_speeds
 from ksched.traces.times import has_sampled_services, observed_span
@@ -96,6 +97,12 @@ def _has_lasting_usage(trace: Trace) -> bool:
     if not (has_services(trace) or is_cluster(trace)):
         return False
     return has_pod_usage(trace) and not has_rollouts(trace.workloads).any()
+
+
+def has_priorities(trace: Trace) -> bool:
+    """Return whether its pods differ in priority, so that kube-scheduler could preempt one for another."""
+    priorities, _ = pod_priorities(trace)
+    return bool(len(priorities) and np.ptp(priorities))
 
 
 def has_services(trace: Trace) -> bool:

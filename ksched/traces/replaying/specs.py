@@ -66,7 +66,7 @@ class Shapes:
 
     def __init__(self, trace: Trace) -> None:
         self._trace = trace
-        self._priority = _priorities(trace)
+        self._priority = pod_priorities(trace)
         self._constraints = _constraint_terms(trace)
         self._stored_specs = _template_specs(trace)
         self._names_gpus = names_gpus(trace)
@@ -276,7 +276,7 @@ def _text_codes(texts: pa.Array) -> Array:
     return np.asarray(pc.fill_null(encoded.indices, -1).to_numpy(zero_copy_only=False)).astype(np.int64) + 1
 
 
-def _priorities(trace: Trace) -> tuple[Array, Array]:
+def pod_priorities(trace: Trace) -> tuple[Array, Array]:
     """Return (priority, known) per pod: its own, or else its workload's."""
     pods, workloads = trace.pods, trace.workloads
     rows = workload_rows(trace)
@@ -356,7 +356,7 @@ def _json_object(text: str, where: str) -> dict[str, Any]:
 
 def priority_classes(trace: Trace) -> list[PriorityClass]:
     """List the PriorityClasses of the trace's pods, by ascending value."""
-    values, known = _priorities(trace)
+    values, known = pod_priorities(trace)
     waiting = [number for number, spec in _template_specs(trace).items() if not _preempts(spec)]
     never = np.isin(column(trace.pods, "spec_ref", -1), waiting) & ~np.isin(values, list(_SYSTEM_CLASS_NAMES))
     return [

@@ -3,7 +3,8 @@
 Each module has the steps of one topic. A step is given what it needs, and returns its choices.
 
 - ``question.py``: the facts that decide the question, its metrics and its title.
-- ``setting.py``: the cluster and the replay.
+- ``model.py``: the cluster and the replay of one workload. ``per_workload.py`` applies it to each.
+- ``suitability.py``: the rollout of requests, and the refusal of policies that need another model.
 - ``policies.py``: the baseline and the rivals.
 - ``panel.py``: the built-in policies from which a rival is chosen.
 - ``replicates.py``: what a verdict is tested on.
@@ -15,9 +16,17 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ksched.experiments.file import Experiment
-from ksched.experiments.study.defaults import policies, setting
-from ksched.experiments.study.defaults.question import ask, choose_primary, title
-from ksched.experiments.study.defaults.replicates import choose_replicates, read_replicates, warn_without_waits
+from ksched.experiments.study.defaults import policies
+from ksched.experiments.study.defaults.per_workload import Model
+from ksched.experiments.study.defaults.question import ask, choose_primary, choose_risk_limits, other_goals, title
+from ksched.experiments.study.defaults.replicates import (
+    choose_placed_again,
+    choose_replicates,
+    draws_order,
+    read_replicates,
+    warn_without_waits,
+)
+from ksched.experiments.study.defaults.suitability import Obstacles, choose_rollout, obstacles_of
 from ksched.experiments.study.draft import Draft
 from ksched.experiments.study.facts import Fact, Facts, Message, Purpose
 from ksched.experiments.study.flags import title_of
@@ -41,7 +50,8 @@ class Study(NamedTuple):
         open_facts: The unknown facts to measure next. The first can be measured on this experiment.
         messages: The choices that a user would not expect, and the warnings.
         sizers: The labels of the policies under study that set requests.
-        unused_rollout: How it would roll out requests, if a policy set any; None if it does so already, or cannot.
+        obstacles: Why it could not measure certain kinds of policies.
+        other_goals: For a search, the other primary metrics that a comparison of its candidates might have.
         without_baseline: The policies under study that got the scores of the user's baseline, as they were given.
         panel: The built-in policies among which a first replay finds the strongest, by label.
     """
@@ -54,29 +64,27 @@ class Study(NamedTuple):
     open_facts: tuple[Fact, ...]
     messages: tuple[Message, ...]
     sizers: tuple[str, ...]
-    unused_rollout: dict[str, str] | None
+    obstacles: Obstacles
+    other_goals: tuple[str, ...]
     without_baseline: policies.Fragments
     panel: policies.Fragments
 
 
-def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
+def resolve(request: Request, model: Model, measured: Mapping[Fact, Any]) -> Study:
     """Choose what the user left open. Nothing is simulated: where a fact is unknown, the usual case is assumed."""
+    obstacles = obstacles_of(request, model)
+    for label, policy in request.policies.items():
+        obstacles.check(label, policy)
     facts = Facts(measured, request.purpose)
+    if obstacles.estimates and (reader := facts.get(Fact.ESTIMATES, "")):
+        raise obstacles.estimates.error(reader)
+
     draft = Draft(request.given)
     asked = ask(request, facts)
     draft.apply(choose_primary(request, asked))
-    draft.apply(setting.choose_kubernetes(request))
-    scaler, choices = setting.choose_scaler(request)
-    draft.apply(choices)
-    draft.apply(setting.choose_interruption_rules(request, facts))
-    draft.apply(setting.choose_usage(request, asked))
-    draft.apply(setting.choose_image_pulls(request))
-    draft.apply(setting.choose_rollout(request))
-    draft.apply(setting.choose_traffic_interval(request))
-    draft.apply(setting.choose_endpoints(request))
-    draft.apply(setting.choose_risk_limits(request))
-    for trace in request.traces:
-        draft.apply(setting.choose_replay(request, asked, trace))
+    draft.apply(model.steps)
+    draft.apply(choose_rollout(request))
+    draft.apply(choose_risk_limits(request))
 
     baseline = Baseline("", {}, {}, {}, {})
     rivals = policies.Rivals({}, (), {}, [])
@@ -91,7 +99,7 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
         elif baseline.scores:
             without_baseline = {label: listed[label] for label, one in request.studied.items() if one.lacks_scores}
         if request.adds_runs:
-            rivals = policies.choose_rivals(request, facts, asked.question, baseline, scaler)
+            rivals = policies.choose_rivals(request, facts, asked.question, baseline, model)
         draft.apply(rivals.choices)
         draft.policies, choices = policies.complete_all(request, baseline, listed | rivals.fragments)
         draft.apply(choices)
@@ -101,17 +109,17 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
         draft.policies[DEFAULT] = {}
 
     draft.apply(warn_without_waits(request, facts, asked.question, baseline.label))
-    shuffled = [trace for trace in request.traces if setting.draws_order(request, trace, asked)]
+    shuffled = [trace for trace in request.traces if draws_order(request, trace)]
     draft.apply(read_replicates(request, shuffled))
     if request.adds_runs:
-        draft.apply(setting.choose_placed_again(request, asked))
-        rival_count = len(draft.policies.keys() - {baseline.label, *request.studied})
-        draft.apply(choose_replicates(request, facts, asked.question, rival_count, shuffled))
+        draft.apply(choose_placed_again(request, asked))
+        draft.apply(choose_replicates(request, facts, asked.question, shuffled))
 
     # Without first replays, a report finds out by itself whether jobs waited.
     is_assumed = Fact.WAITS in facts.open or request.purpose in (Purpose.TABLES, Purpose.SIZING)
     experiment = draft.experiment(title_of(request.given), () if is_assumed else asked.question.metrics)
     messages = tuple(draft.messages)
+    goals = other_goals(request, facts, asked.question) if request.is_search else ()
     return Study(
         experiment,
         asked.question,
@@ -121,7 +129,8 @@ def resolve(request: Request, measured: Mapping[Fact, Any]) -> Study:
         facts.open_before_panel or facts.open,
         messages,
         sizers=tuple(label for label, policy in request.studied.items() if policy.sizing),
-        unused_rollout=None if request.rolls_out_requests else request.usual_rollout,
+        obstacles=obstacles,
+        other_goals=goals,
         without_baseline=without_baseline,
         panel=rivals.panel,
     )

@@ -9,8 +9,8 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import NamedTuple
 
+from ksched.experiments.study.defaults.model import source_of_estimates
 from ksched.experiments.study.defaults.question import stops
-from ksched.experiments.study.defaults.setting import source_of_estimates
 from ksched.experiments.study.facts import Fact, Facts
 from ksched.experiments.study.request import Request
 from ksched.question import (
@@ -150,7 +150,7 @@ def _conditions(request: Request, facts: Facts, question: Question) -> set[str]:
     conditions = set(request.inputs)
     if question.topic in (OVERLOAD, OUTAGES, TRAFFIC):
         conditions.add(question.topic.name)
-    estimates = source_of_estimates(request)
+    estimates = source_of_estimates(request.traces[0])
     conditions.add(f"{estimates if estimates in ('requested', 'run-time') else 'other'} estimates")
     if any(policy.orders_jobs for policy in request.schedulers) and stops(request, facts).suspensions:
         conditions.add("suspensions")

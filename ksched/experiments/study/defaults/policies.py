@@ -6,9 +6,10 @@ from typing import Any, NamedTuple
 
 from ksched.common.nouns import rounded
 from ksched.common.warning_record import WarningRecord
+from ksched.experiments.study.defaults.model import source_of_estimates
 from ksched.experiments.study.defaults.panel import PACKING, Kind, Panel, panel_of
-from ksched.experiments.study.defaults.question import Asked, has_queue_policies, stops
-from ksched.experiments.study.defaults.setting import measures_a_saving, source_of_estimates
+from ksched.experiments.study.defaults.per_workload import Model
+from ksched.experiments.study.defaults.question import Asked, has_queue_policies, measures_a_saving, stops
 from ksched.experiments.study.draft import Explained, Setting, Step
 from ksched.experiments.study.facts import Fact, Facts, Moves, Purpose, RecordMatch
 from ksched.experiments.study.flags import advice, unused_label
@@ -32,6 +33,7 @@ from ksched.runs.policies.names import (
     fragment_of_names,
 )
 from ksched.traces.named.named_workloads import as_published
+from ksched.traces.recorded.scaled_pools import recorded_autoscaler
 
 _PACKING_SCORES = {"args": {"NodeResourcesFit": {"scoringStrategy": {"type": PACKING}}}}
 _SIZING_RIVALS = ("VerticalPodAutoscaler", "KRR")
@@ -150,7 +152,7 @@ class Rivals(NamedTuple):
     choices: list[Step]
 
 
-def choose_rivals(request: Request, facts: Facts, question: Question, baseline: Baseline, scaler: str) -> Rivals:
+def choose_rivals(request: Request, facts: Facts, question: Question, baseline: Baseline, model: Model) -> Rivals:
     """Return the default profile and the policies to beat, unless the user listed them."""
     lineup = _Lineup(request, baseline)
     if _shows_default(request):
@@ -171,7 +173,7 @@ def choose_rivals(request: Request, facts: Facts, question: Question, baseline: 
             lineup.add(name)
         return lineup.rivals(facts, {}, "no policy is under study, so built-in ones are compared")
 
-    usual = _usual_rivals(request, facts, question, lineup, panel, scaler)
+    usual = _usual_rivals(request, facts, question, lineup, panel, _scaler_of(request, baseline, model))
     for name in usual:
         lineup.add(name)
     members: Fragments = {}
@@ -184,6 +186,17 @@ def choose_rivals(request: Request, facts: Facts, question: Question, baseline: 
             best = " and ".join(ranking.winners)
             reason = f"the usual rival, and the first in a ranking of {len(members)} built-in policies: {best}"
     return lineup.rivals(facts, members, reason)
+
+
+def _scaler_of(request: Request, baseline: Baseline, model: Model) -> str:
+    """Return the kind of autoscaler that the policies of a study run under."""
+    stated = [baseline.autoscaler, *request.cluster_values("autoscaling.scaler")]
+    kinds = [scaler.get("kind") if isinstance(scaler, dict) else scaler for scaler in stated]
+    if any(request.cluster_values("autoscaling.recorded")):
+        kinds += [recorded_autoscaler(given.trace) for given in request.traces]
+    if model.chose("autoscaling.scaler"):
+        kinds.append("karpenter")
+    return "karpenter" if next(filter(None, kinds), None) == "karpenter" else "cluster-autoscaler"
 
 
 def _shows_default(request: Request) -> bool:
@@ -255,7 +268,7 @@ def _measures_panel(request: Request, question: Question) -> bool:
     metric = request.metrics.known.get(question.metric)
     if metric is None or metric.better == "none":
         return False
-    if request.workload.has_node_groups or request.sets_requests:
+    if request.workload.has_node_groups or any(policy.sizing for policy in request.policies.values()):
         return False
     if request.studied and not request.schedulers:  # only quotas are studied
         return False
@@ -331,7 +344,7 @@ def _surveyed_policies(request: Request, question: Question, panel: Panel) -> li
         scores = ["free-memory", "best-fit"]
     names = [*scores, panel.of_topic, panel.usual[Kind.SCORE]]
     if has_queue_policies(request, question):
-        estimates = source_of_estimates(request)
+        estimates = source_of_estimates(request.traces[0])
         names += [name for name, policy in SURVEYED_QUEUE_POLICIES.items() if policy.estimates in (None, estimates)]
     return names + [panel.usual[kind] for kind in (Kind.SPECIALIST, Kind.DELAY) if kind in panel.usual]
 

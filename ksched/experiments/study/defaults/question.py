@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from ksched.experiments.study.defaults.model import starts_as_recorded
 from ksched.experiments.study.draft import Explained, Setting, Step
 from ksched.experiments.study.facts import Fact, Facts, Purpose, Stops
 from ksched.experiments.study.flags import advice
@@ -12,9 +13,11 @@ from ksched.experiments.study.request import Request
 from ksched.question import (
     BY_WATTS,
     FEW_WAITING,
+    GOALS,
     MEAN_WAIT,
     PROVISIONED,
     WAITS,
+    Goal,
     Question,
     Workload,
     choose_question,
@@ -22,7 +25,8 @@ from ksched.question import (
     metrics_of_features,
 )
 from ksched.runs.policies.names import DEFAULT
-from ksched.traces.analysis.traits import is_packing
+from ksched.traces.analysis.traits import has_services, is_packing
+from ksched.traces.usage_windows import has_pod_usage
 
 _OVERFULL = "some pods get no node"
 
@@ -32,13 +36,11 @@ class Asked(NamedTuple):
 
     Attributes:
         is_unexpected: Whether it would be about waits, but for what a first replay has shown.
-        probes_moves: Whether it would be about nodes if a first replay showed that the policy moves pods.
     """
 
     question: Question
     reason: str
     is_unexpected: bool = False
-    probes_moves: bool = False
 
 
 def ask(request: Request, facts: Facts) -> Asked:
@@ -54,15 +56,41 @@ def _ask_inputs(request: Request, facts: Facts) -> Asked | None:
     goal = goal_of(request.inputs & facts.get(Fact.INPUTS, frozenset[str]()))
     if goal is None:
         return None
-    metric = goal.metric
+    metric = _metric_of(goal, request, facts)
+    return Asked(choose_question([metric], request.workload, request.metrics.known), goal.reason)
+
+
+def _metric_of(goal: Goal, request: Request, facts: Facts) -> str:
     # A replay submits a workflow's jobs one after another, so their JCTs leave out most of its time.
     if goal.batch_metric and request.traits.workflow_metric:
-        metric = request.traits.workflow_metric
-    elif goal.batch_metric and facts.get(Fact.AT_ONCE, False):
-        metric = goal.batch_metric
-    elif goal is BY_WATTS and not request.workload.takes_time:
-        metric = "power_final"
-    return Asked(choose_question([metric], request.workload, request.metrics.known), goal.reason)
+        return request.traits.workflow_metric
+    if goal.batch_metric and facts.get(Fact.AT_ONCE, False):
+        return goal.batch_metric
+    if goal is BY_WATTS and not request.workload.takes_time:
+        return "power_final"
+    return goal.metric
+
+
+def other_goals(request: Request, facts: Facts, question: Question) -> tuple[str, ...]:
+    """List the primary metrics, besides the question's, that a policy would get by reading an input of the workload."""
+    if request.metrics.names:
+        return ()
+    metrics = [_metric_of(goal, request, facts) for goal in GOALS if goal.input in request.inputs]
+    return tuple(metric for metric in metrics if metric != question.metric)
+
+
+def measures_a_saving(request: Request, asked: Asked) -> bool:
+    """Return whether the nodes of a recorded cluster are in question, from the placement that it had."""
+    return not asked.question.topic.is_about_times and all(map(starts_as_recorded, request.traces))
+
+
+def choose_risk_limits(request: Request) -> Iterator[Step]:
+    """Keep a policy from winning by what it risks."""
+    if "risk_limits" in request.keys or not request.is_timed:
+        return
+    has_risks = any(has_pod_usage(given.trace) or has_services(given.trace) for given in request.traces)
+    if has_risks or request.cluster_values("usage"):
+        yield Setting("risk_limits", {}, "a policy that risks much more than the baseline cannot win")
 
 
 def _with_goal(request: Request, question: Question) -> Question:
@@ -121,12 +149,12 @@ def _ask_workload(request: Request, facts: Facts) -> Asked:
         of_run_times = choose_question(named, workload._replace(changes_run_times=True), known)
         if share >= FEW_WAITING or not stops(request, facts).moves:  # otherwise it moves pods to free nodes
             reason = "a policy suspends or resizes jobs, which changes their run times"
-            return Asked(of_run_times, reason, probes_moves=Fact.STOPS in facts.open)
+            return Asked(of_run_times, reason)
     if share >= FEW_WAITING:
         is_known = Fact.WAITS in facts.measured
         return Asked(usual, "jobs wait" if is_known else "assuming that jobs wait")
     if request.orders_jobs and not stops(request, facts).moves:
-        return Asked(usual, "the policy orders jobs, and moves none", probes_moves=Fact.STOPS in facts.open)
+        return Asked(usual, "the policy orders jobs, and moves none")
     if waits.crowded_out is not None and usual.metric != of_unplaced.metric and facts.get(Fact.OVERFULL, False):
         return Asked(of_unplaced, _OVERFULL, is_unexpected=True)
     of_nodes = choose_question(named, workload._replace(has_waits=False, is_batch=waits.is_batch), known)

@@ -9,10 +9,13 @@ from ksched.common.nouns import rounded
 from ksched.common.significance import fewest_replicates
 from ksched.common.warning_record import WarningRecord
 from ksched.experiments.file import SEED
+from ksched.experiments.study.defaults.model import starts_as_recorded
+from ksched.experiments.study.defaults.question import Asked, measures_a_saving
 from ksched.experiments.study.draft import Setting, Step
 from ksched.experiments.study.facts import Fact, Facts, Purpose
 from ksched.experiments.study.flags import advice
-from ksched.experiments.study.request import ONE_REPLAY, GivenTrace, Request
+from ksched.experiments.study.given_trace import GivenTrace
+from ksched.experiments.study.request import ONE_REPLAY, Request
 from ksched.features.faults import node_failures
 from ksched.question import MEAN_JCT, OUTAGES, TRAFFIC, WAITS, Question
 from ksched.traces.replicates import PERIODS, RECORDED_SEED
@@ -56,8 +59,29 @@ def warn_without_waits(request: Request, facts: Facts, question: Question, basel
     yield WarningRecord("no-waits", f"{problem}; {remedy}, or a workload such as philly-large")
 
 
+def draws_order(request: Request, given: GivenTrace) -> bool:
+    """Return whether each seed draws the order of a trace's workloads, so that no single order decides the result."""
+    if not given.has_open_order:
+        return False
+    if "recorded" in given.values("replay.start") or starts_as_recorded(given):
+        return False
+    return bool(given.order_draws) or not request.is_one_replay
+
+
+def choose_placed_again(request: Request, asked: Asked) -> Iterator[Step]:
+    """Add the replays from an empty cluster to a saving."""
+    if request.rolls_out_requests:  # that places the pods again already
+        return
+    if measures_a_saving(request, asked) and not request.is_search and "placed_again" not in request.keys:
+        yield Setting("placed_again", True, "a saving grows as running pods are replaced")
+
+
 def read_replicates(request: Request, shuffled: Sequence[GivenTrace]) -> Iterator[Step]:
     """Spell out the replicates that the user asked for. Each seed draws the submission order of ``shuffled``."""
+    for given in shuffled:
+        if not given.values("replay.order"):
+            reason = "the input has no arrival times; `given` keeps its order"
+            yield Setting("trace.replay.order", "shuffle", reason, of=given.name)
     for given in request.traces:
         if given.values("replicates") == [ONE_REPLAY]:
             # The cells of a named workload stay, since they set the size of its cluster.
@@ -66,7 +90,7 @@ def read_replicates(request: Request, shuffled: Sequence[GivenTrace]) -> Iterato
 
 
 def choose_replicates(
-    request: Request, facts: Facts, question: Question, rival_count: int, shuffled: Sequence[GivenTrace]
+    request: Request, facts: Facts, question: Question, shuffled: Sequence[GivenTrace]
 ) -> Iterator[Step]:
     """Choose by what the first replays show, and never by a p-value: a second test would add false verdicts."""
     if any(given.values("replicates") or given.has_tables for given in request.traces):
@@ -82,7 +106,7 @@ def choose_replicates(
         yield Setting("axes.seed", list(range(1, DRAWS + 1)), "each seed draws other failures, which all policies meet")
         return
     if request.rolls_out_requests:
-        seeds = list(range(1, fewest_replicates(max(len(question.metrics), rival_count)) + 1))
+        seeds = list(range(1, fewest_replicates(len(question.metrics)) + 1))
         effect = _REASONS["orders" if shuffled else "ties"]
         yield Setting("axes.seed", seeds, f"one rollout is judged, and {effect}")
         return
@@ -96,7 +120,7 @@ def choose_replicates(
         replicates = _shared_replicates(request, method)
     # The periods of one replay would all have the same order.
     if replicates is None or (shuffled and "periods" in replicates):
-        yield _seeds(request, question, rival_count, draws_orders=bool(shuffled))
+        yield _seeds(request, question, draws_orders=bool(shuffled))
         return
     if obstacle := _obstacle_to_periods(request, facts, question, replicates):
         draws = _shared_replicates(request, "draws")
@@ -184,7 +208,7 @@ def _anyone_waits(facts: Facts) -> bool:
     return bool(facts.waits().share or facts.get(Fact.OTHERS_WAIT, True))
 
 
-def _seeds(request: Request, question: Question, rival_count: int, *, draws_orders: bool) -> Setting:
+def _seeds(request: Request, question: Question, *, draws_orders: bool) -> Setting:
     modes = {given.mode for given in request.traces}
     reason = _REASONS["orders" if draws_orders else "ties"]
     # A survey of a snapshot only shows the range of the built-in policies.
@@ -192,7 +216,7 @@ def _seeds(request: Request, question: Question, rival_count: int, *, draws_orde
     if request.purpose is Purpose.TABLES or (modes == {"snapshot"} and not tests_snapshot):
         count = _FEW_SEEDS
     elif modes == {"inflate"}:
-        count = fewest_replicates(max(len(question.metrics), rival_count if request.studied else 1))
+        count = fewest_replicates(max(len(question.metrics), 1))
         reason = "a seed draws the order of the pods, and fewer could give no verdict"
     else:
         count = _SEEDS
