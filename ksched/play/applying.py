@@ -14,6 +14,7 @@ from http import HTTPStatus
 from typing import Any
 
 from ksched.cluster.apiserver.client import PersistentClient
+from ksched.cluster.apiserver.deletion import BACKGROUND
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.cluster import Cluster
 from ksched.experiments.inspection.manifests.first_pods import READ_BY_ADMISSION
@@ -38,7 +39,8 @@ def apply_step(cluster: AssembledCluster, step: Step, last_applied: dict[ObjectK
     client = PersistentClient(cluster.client)
     for cls, path in step.delete:
         namespace, _, name = path.rpartition("/")
-        client.delete(cls, namespace or None, name)
+        # Like kubectl, name a policy: without one, the api-server orphans the pods of a Job.
+        client.delete(cls, namespace or None, name, propagation=BACKGROUND)
         last_applied.pop((cls, path), None)
     deleted = set(step.delete)
     stored = cache(cluster.objects)

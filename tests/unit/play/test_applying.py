@@ -8,7 +8,7 @@ import yaml
 
 from ksched.errors import InputError
 from ksched.framework import default_configuration
-from ksched.objects import Pod
+from ksched.objects import Job, Pod
 from ksched.play.applying import apply_step
 from ksched.play.file import Step, read_play
 from ksched.runs.builder import build_cluster
@@ -139,6 +139,14 @@ def test_an_object_that_is_gone_is_created_again(model):
     model.cluster.client.delete(Pod, "default", "web")
     model.cluster.run(200 * SECOND)
     assert model.apply(POD)["metadata"]["uid"] != first["metadata"]["uid"]
+
+
+def test_a_deleted_job_takes_its_pods_along(model):
+    model.apply(JOB)
+    assert model.cluster.pods()
+    apply_step(model.cluster, Step(0, delete=((Job, "default/web"),)), {})
+    model.cluster.run(200 * SECOND)
+    assert not model.cluster.pods()
 
 
 def test_an_object_that_was_never_applied_keeps_its_other_fields(model):
