@@ -24,7 +24,7 @@ from ksched.live.clock import RealKernel
 from ksched.live.connection import JSON, MERGE_PATCH, Backoff, Connection, Unreachable
 from ksched.live.diagnostics import describe
 from ksched.live.parsing import Parser
-from ksched.live.watches import Send, Watches, WatchSource, key_of, path_of
+from ksched.live.watches import Send, Watches, WatchSource, key_of
 from ksched.objects import KubeObject, Pod
 from ksched.objects.machinery.meta import Condition, condition_of
 from ksched.sim.streams import Streams
@@ -70,11 +70,11 @@ class RemoteApi(Watches):
 
     def create(self, obj: KubeObject, then: Then) -> None:
         """POST the object."""
-        self._start(then, self._put, "POST", path_of(type(obj), obj.namespace), obj)
+        self._start(then, self._put, "POST", self._path(type(obj), obj.namespace), obj)
 
     def update(self, obj: KubeObject, then: Then) -> None:
         """PUT the object."""
-        self._start(then, self._put, "PUT", path_of(type(obj), obj.namespace, obj.name), obj)
+        self._start(then, self._put, "PUT", self._path(type(obj), obj.namespace, obj.name), obj)
 
     def patch(
         self,
@@ -87,7 +87,7 @@ class RemoteApi(Watches):
         then: Then,
     ) -> None:
         """Apply ``change`` to the stored object. Only the difference is sent, with its version as a precondition."""
-        lock = self._patch_locks.setdefault(path_of(cls, namespace, name), asyncio.Lock())
+        lock = self._patch_locks.setdefault(self._path(cls, namespace, name), asyncio.Lock())
         slots = self._condition_slots if cls is Pod else None
         self._start(then, self._patch, cls, namespace, name, change, subresource, uid, slots=slots, lock=lock)
 
@@ -95,7 +95,7 @@ class RemoteApi(Watches):
         self, cls: type[KubeObject], namespace: str | None, name: str, options: DeleteOptions, then: Then
     ) -> None:
         """DELETE the object, if it has the uid in ``options``."""
-        self._start(then, self._until_answered, "DELETE", path_of(cls, namespace, name), _delete_options(options))
+        self._start(then, self._until_answered, "DELETE", self._path(cls, namespace, name), _delete_options(options))
 
     def evict(self, namespace: str, name: str, options: DeleteOptions, then: Then) -> None:
         """POST an Eviction, once: after an outage, it may no longer be safe."""
@@ -105,7 +105,7 @@ class RemoteApi(Watches):
             "metadata": {"name": name, "namespace": namespace},
             "deleteOptions": _delete_options(options),
         }
-        self._start(then, self._connection.request, "POST", f"{path_of(Pod, namespace, name)}/eviction", None, body)
+        self._start(then, self._connection.request, "POST", f"{self._path(Pod, namespace, name)}/eviction", None, body)
 
     def bind(self, namespace: str, name: str, wanted: Assignment, then: Then) -> None:
         """POST a Binding. It fails only if the pod is known not to be on the node, whose capacity is then released."""
@@ -150,7 +150,7 @@ class RemoteApi(Watches):
         metadata = {"name": name, "namespace": namespace, "uid": wanted.uid, "annotations": wanted.annotations or {}}
         target = {"kind": "Node", "name": wanted.node}
         binding = {"kind": "Binding", "apiVersion": "v1", "metadata": metadata, "target": target}
-        path = path_of(Pod, namespace, name)
+        path = self._path(Pod, namespace, name)
         try:
             await self._until_answered("POST", f"{path}/binding", binding)
         except ApiError as error:
@@ -172,7 +172,8 @@ class RemoteApi(Watches):
             await backoff.wait()
 
     async def _put(self, method: str, path: str, obj: K) -> K:
-        return self._parsed(type(obj), await self._connection.request(method, path, body=obj.to_dict()))
+        body = obj.to_dict() | {"apiVersion": self._version(type(obj))}
+        return self._parsed(type(obj), await self._connection.request(method, path, body=body))
 
     async def _patch(
         self,
@@ -183,7 +184,7 @@ class RemoteApi(Watches):
         subresource: str | None,
         uid: str | None,
     ) -> K:
-        path, source, key = path_of(cls, namespace, name), WatchSource.of(cls), key_of(cls, namespace, name)
+        path, source, key = self._path(cls, namespace, name), WatchSource.of(cls), key_of(cls, namespace, name)
         target = f"{path}/{subresource}" if subresource else path
         current, conflicts = cast("K | None", self._last[source].get(key)), 0
         while True:

@@ -65,6 +65,8 @@ class Watches:
         self._warn = warn
         self._pending_lists: list[tuple[WatchSource, Then]] = []
         self._listed: set[WatchSource] = set()
+        self._versions: dict[type[KubeObject], str] = {}
+        """The versions that discovery has found. Other kinds have that of their model."""
         self._last: defaultdict[WatchSource, dict[str, KubeObject]] = defaultdict(dict)
         """Every object as it was last read, by key."""
         self.before_pods: Callable[[list[Any]], object] | None = None
@@ -106,22 +108,54 @@ class Watches:
     async def _report_absent(self, cls: type[KubeObject], error: ApiError) -> None:
         """Warn about a kind. Authorization comes first, so a 403 may also be for a kind that is not served."""
         is_served = error.code == 403
-        try:
-            found = await self._connection.request("GET", path_of(cls).rpartition("/")[0])
-            is_served = any(resource["name"] == cls.PLURAL for resource in found["resources"])
-        except ApiError as refused:
-            is_served &= not refused.is_not_found
+        with suppress(ApiError):
+            is_served = await self._discover(cls)
         if is_served:
             self._warn(f"scheduling as if there were no {cls.PLURAL}; grant list and watch: {error.message}")
         else:
-            self._warn(f"scheduling without {cls.PLURAL}: the cluster does not serve them in {cls.API_VERSION}")
+            versions = " or ".join(_known_versions(cls))
+            self._warn(f"scheduling without {cls.PLURAL}: the cluster does not serve them in {versions}")
+
+    async def _get_list(self, cls: type[KubeObject], query: Mapping[str, Any]) -> Any:
+        """Request a list. If its version is not served, as after an upgrade of the cluster, change to one that is."""
+        try:
+            return await self._connection.request("GET", self._path(cls), query)
+        except ApiError as error:
+            if not (error.is_not_found and cls.OLDER_VERSIONS and await self._discover(cls)):
+                raise
+        return await self._connection.request("GET", self._path(cls), query)
+
+    async def _discover(self, cls: type[KubeObject]) -> bool:
+        """Ask in which version the cluster serves a kind, and use that from now on. Return whether there is one."""
+        for version in _known_versions(cls):
+            try:
+                found = await self._connection.request("GET", _version_path(version))
+            except ApiError as error:
+                if error.is_not_found:
+                    continue
+                raise
+            if any(resource["name"] == cls.PLURAL for resource in found["resources"]):
+                self._versions[cls] = version
+                return True
+        return False
+
+    def _version(self, cls: type[KubeObject]) -> str:
+        return self._versions.get(cls, cls.API_VERSION)
+
+    def _path(self, cls: type[KubeObject], namespace: str | None = None, name: str | None = None) -> str:
+        """Return the URL path of a collection or an object."""
+        parts = [_version_path(self._version(cls))]
+        if cls.NAMESPACED and namespace:
+            parts += ["namespaces", namespace]
+        parts.append(cls.PLURAL)
+        return "/".join([*parts, name] if name else parts)
 
     async def _pages(self, source: WatchSource) -> ObjectList:
         query = {**source.query, "limit": _PAGE}
         items: list[KubeObject] = []
         while True:
             try:
-                page = await self._connection.request("GET", path_of(source.cls), query)
+                page = await self._get_list(source.cls, query)
             except ApiError as error:
                 if error.code != 410 or "continue" not in query:
                     raise
@@ -156,7 +190,7 @@ class Watches:
         while True:
             await asyncio.sleep(_RECHECK_S)
             with suppress(ApiError):
-                await self._connection.request("GET", path_of(source.cls), {"limit": 1})
+                await self._get_list(source.cls, {"limit": 1})
                 self._warn(f"{source.cls.PLURAL} can be read now")
                 self.kernel.call(send, WatchEvent(ERROR, gone(0, 0)))
                 return
@@ -166,7 +200,7 @@ class Watches:
         while True:
             try:
                 query = {**source.query, "resourceVersion": revision}
-                async with aclosing(self._connection.watch(path_of(source.cls), query)) as events:
+                async with aclosing(self._connection.watch(self._path(source.cls), query)) as events:
                     async for event in events:
                         if event["type"] == ERROR:
                             raise refusal(event["object"])
@@ -219,10 +253,9 @@ def key_of(cls: type[KubeObject], namespace: str | None, name: str) -> str:
     return f"{namespace}/{name}" if cls.NAMESPACED else name
 
 
-def path_of(cls: type[KubeObject], namespace: str | None = None, name: str | None = None) -> str:
-    """Return the URL path of a collection or an object."""
-    parts = ["", "apis" if "/" in cls.API_VERSION else "api", cls.API_VERSION]
-    if cls.NAMESPACED and namespace:
-        parts += ["namespaces", namespace]
-    parts.append(cls.PLURAL)
-    return "/".join([*parts, name] if name else parts)
+def _known_versions(cls: type[KubeObject]) -> tuple[str, ...]:
+    return cls.API_VERSION, *cls.OLDER_VERSIONS
+
+
+def _version_path(version: str) -> str:
+    return f"/apis/{version}" if "/" in version else f"/api/{version}"

@@ -24,7 +24,8 @@ ALL: Final = "All"
 CLAIM_FINALIZER: Final = "resource.kubernetes.io/delete-protection"
 """Marks a claim that a scheduler allocated. kube-controller-manager deallocates no other."""
 _ALLOCATION_MODES: Final = (EXACT_COUNT, ALL)
-_OLDER: Final = ("resource.k8s.io/v1beta2", "resource.k8s.io/v1beta1")
+_OLDER: Final = ("resource.k8s.io/v1beta2",)
+"""In v1beta1, devices and requests have another form."""
 _R = TypeVar("_R", bound="DeviceSubRequest")
 
 

@@ -11,6 +11,7 @@ from ksched.framework import Status, load_configuration
 from ksched.live.events import Events
 from ksched.live.leadership import Leadership
 from ksched.objects import ObjectMeta, parse
+from ksched.objects.apis.pod_groups import gang_of
 from ksched.objects.apis.scheduling import PriorityClass
 from ksched.objects.core.storage import PersistentVolumeClaim, StorageClass
 from ksched.objects.gpu import GPU_MILLI
@@ -227,6 +228,53 @@ async def test_running_members_of_a_gang_do_not_count_as_succeeded() -> None:
         await here.says("default/a -> n0")
         await here.says("default/b -> n0")
         assert scheduler.objects.gangs.succeeded(PodView(make_pod("a", annotations=gang))) == 0
+
+
+class InVersion:
+    """A connection to a cluster that serves PodGroups in one ``version``."""
+
+    def __init__(self, inside, version):
+        self.inside, self.version = inside, version
+        self.listed = None
+
+    def _path(self, path):
+        if not path.startswith("/apis/scheduling.k8s.io/") or path.split("/")[3] == "v1":
+            return path
+        if path.split("/")[3] != self.version:
+            raise ApiError(404, "NotFound", "the server could not find the requested resource")
+        return path.replace(self.version, "v1alpha2")
+
+    async def request(self, method, path, *more, **named):
+        path = self._path(path)
+        if path.endswith("/v1alpha2"):
+            return {"resources": [{"name": "podgroups"}, {"name": "workloads"}]}
+        if method == "GET" and path.endswith("/podgroups"):
+            self.listed = self.version
+        return await self.inside.request(method, path, *more, **named)
+
+    def watch(self, path, query):
+        return self.inside.watch(self._path(path), query)
+
+
+@pytest.mark.parametrize(("first", "later"), [("v1beta1", "v1beta1"), ("v1alpha2", "v1alpha3"), ("none", "v1beta1")])
+@in_loop
+async def test_pod_groups_are_read_and_written_in_the_version_that_is_served(monkeypatch, first, later) -> None:
+    monkeypatch.setattr("ksched.live.watches._REFUSED_PAUSE_S", 0.01)
+    monkeypatch.setattr("ksched.live.watches._RECHECK_S", 0.01)
+    async with live() as here:
+        inside = here.connection
+        await here.create(gang_of("g", 2))
+        here.connection = served = InVersion(inside, first)
+        await here.schedule(configuration=with_plugin("GangScheduling"))
+        assert any("does not serve" in line for line in here.warnings) == (first == "none")
+        served.version = later
+        inside.forgets = True  # an upgrade ends the watches
+        await until(lambda: served.listed == later, "the groups are listed")
+        inside.forgets = False
+        for name in "ab":
+            await here.create(make_pod(name, schedulingGroup={"podGroupName": "g"}))
+        await here.says("default/b -> n0")
+        await until(lambda: any(path.endswith("/g/status") for _, path in inside.requests), "the group is reported")
 
 
 @in_loop
