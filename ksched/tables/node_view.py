@@ -350,6 +350,12 @@ class NodeView:
         "status.capacity of CPU in millicores, which includes what is reserved for the system, int64[n].",
     )
 
+    memory_capacity = NodeField(
+        np.int64,
+        lambda node: amounts({**node.status.allocatable, **node.status.capacity}).get("memory", 0),
+        "status.capacity of memory in bytes, which includes what is reserved for the system, int64[n].",
+    )
+
     _price = NodeField(np.float64, _hourly_price, "The column behind :attr:`price`.")
 
     @property

@@ -223,6 +223,7 @@ NODES = TableSchema(
             "details",
             DICTIONARY,
             "JSON object for a Kubernetes node: `hostname` (the label, if it is not the name), `gpuResource`, "
+            "`reserved` (CPU and memory beyond what is allocatable), "
             "`kubeletVersion`, `images`, `declaredFeatures`, `csiDrivers`, `annotations`, `resourceSlices`, "
             "`deviceKinds` (equal for equal devices), `unmodelled` (a constraint that the import dropped), "
             "`joinSeconds` and `startUpSeconds` (how long a pod waited for its creation, and for a place on it), "

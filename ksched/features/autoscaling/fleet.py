@@ -261,15 +261,17 @@ def shape_of(name: str, group: NodeGroup, known: Mapping[str, Node], *, where: s
             f"node group {name!r} is like node {group.like!r}, which does not exist", where=where, hint=hint
         )
     assert isinstance(shape, Node)
+    stated = {key: str(amount) for key, amount in group.resources.items()}
     offered = {"pods": str(DEFAULT_MAX_PODS)} | {key: str(amount) for key, amount in shape.status.allocatable.items()}
-    offered |= {key: str(amount) for key, amount in group.resources.items()}
+    capacity = offered | {key: str(amount) for key, amount in shape.status.capacity.items() if key in offered}
+    sizes = {"capacity": capacity | stated, "allocatable": offered | stated}
     zone = {} if group.zone is None else {ZONE_LABEL: group.zone}
-    status = parse(blank | {"status": {"capacity": offered}}).status  # type: ignore[attr-defined]
+    status = parse(blank | {"status": sizes}).status  # type: ignore[attr-defined]
     outdated = {beta for beta, label in BETA_LABELS if label in group.labels}
     copied = {key: value for key, value in shape.metadata.labels.items() if key not in outdated}
     own = {**copied, **zone, **group.labels}
     return shape.replaced(
         metadata=shape.metadata.replaced(labels=with_well_known_labels(own, name, instance_type=label_text(name))),
         spec=shape.spec.replaced(taints=(*shape.spec.taints, *(taint.as_taint() for taint in group.taints))),
-        status=shape.status.replaced(capacity=status.capacity, allocatable=status.allocatable or status.capacity),
+        status=shape.status.replaced(capacity=status.capacity, allocatable=status.allocatable),
     )

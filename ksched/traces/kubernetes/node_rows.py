@@ -8,7 +8,7 @@ from typing import Any
 from ksched.objects import Node
 from ksched.objects.gpu import GPU_RESOURCES, node_devices
 from ksched.objects.machinery.meta import condition_of
-from ksched.objects.resources import CPU, EPHEMERAL_STORAGE, MEMORY, PODS, amount
+from ksched.objects.resources import CPU, EPHEMERAL_STORAGE, MEMORY, PODS, amounts
 from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.traces.kubernetes.reduction import Json, at, canonical, picked, reduced_annotations
 from ksched.traces.replaying.nodes import CORDON_TAINT
@@ -29,15 +29,23 @@ def usable_node(node: Node) -> Node:
     return node.replaced(spec=node.spec.replaced(taints=taints, unschedulable=True))
 
 
-def extended_resources(amounts: Mapping[str, int]) -> list[Json] | None:
+def extended_resources(sizes: Mapping[str, int]) -> list[Json] | None:
     """List the resources that have no column of their own."""
     own = (CPU, MEMORY, EPHEMERAL_STORAGE, PODS, *GPU_RESOURCES)
-    return [{"name": name, "qty": float(value)} for name, value in amounts.items() if name not in own and value] or None
+    return [{"name": name, "qty": float(value)} for name, value in sizes.items() if name not in own and value] or None
 
 
 def _allocatable(node: Node) -> dict[str, int]:
     status = node.status
-    return {name: amount(name, value) for name, value in (status.allocatable or status.capacity).items()}
+    return amounts(status.allocatable or status.capacity)
+
+
+def _reserved(node: Node) -> dict[str, int]:
+    """Return the CPU and memory of a node's capacity that are not allocatable."""
+    usable, capacity = _allocatable(node), amounts(node.status.capacity)
+    return {
+        name: capacity[name] - usable[name] for name in (CPU, MEMORY) if 0 < usable.get(name, 0) < capacity.get(name, 0)
+    }
 
 
 def node_sizes(node: Node) -> Json:
@@ -74,6 +82,7 @@ def node_details(node: Node, images: Container[str], csi_node: Json | None, more
         "hostname": None if hostname == node.name else hostname,
         "annotations": reduced_annotations(node.metadata.annotations),
         "gpuResource": next((name for name in GPU_RESOURCES if _allocatable(node).get(name)), None),
+        "reserved": _reserved(node),
         "kubeletVersion": status.node_info and status.node_info.kubelet_version,
         "images": [image for image in used if image["names"]],
         "declaredFeatures": list(status.declared_features),

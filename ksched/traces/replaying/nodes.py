@@ -255,11 +255,16 @@ def _node(row: Row, max_pods: int, recorded: bool, named_gpus: bool) -> dict[str
         amounts[resource] = str(row["gpu_count"] * (MILLI_PER_GPU if resource == GPU_MILLI else 1))
     for entry in row["extended"] or ():
         amounts[entry["name"]] = str(math.floor(entry["qty"]))
+    capacity, reserved = dict(amounts), details.get("reserved", {})
+    if "cpu" in reserved:
+        capacity["cpu"] = f"{whole_millicores(row['cpu_milli']) + reserved['cpu']}m"
+    if "memory" in reserved and "memory" in amounts:
+        capacity["memory"] = str(row["memory_b"] + reserved["memory"])
     node: dict[str, Any] = {
         "apiVersion": "v1",
         "kind": "Node",
         "metadata": {"name": "", "labels": labels},
-        "status": {"capacity": amounts, "allocatable": amounts},
+        "status": {"capacity": capacity, "allocatable": amounts},
     }
     node["status"] |= {name: details[name] for name in ("images", "declaredFeatures") if name in details}
     if "annotations" in details:

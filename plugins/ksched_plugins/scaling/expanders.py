@@ -34,10 +34,10 @@ class LeastWasteExpander:
     name = "LeastWasteExpander"
 
     def score_offerings(self, pods: Sequence[PodView], offerings: OfferingView, nodes: NodeView) -> FloatArray:
-        """Return minus the sum of the two shares."""
+        """Return minus the sum of the two shares. They are shares of the capacity, so a node's reserve is waste."""
         idle = np.zeros(len(offerings))
-        for resource in (CPU, MEMORY):
-            added = offerings.allocatable(resource) * offerings.count
+        for resource, capacity in ((CPU, offerings.cpu_capacity), (MEMORY, offerings.memory_capacity)):
+            added = capacity * offerings.count
             idle += np.where(added > 0, (added - offerings.placed(resource)) / np.maximum(added, 1), 0)
         return -idle
 
@@ -82,7 +82,7 @@ class PriceExpander:
     def score_offerings(self, pods: Sequence[PodView], offerings: OfferingView, nodes: NodeView) -> FloatArray:
         """Return minus the ratio of the machines' price to the pods' worth, weighted by the unfitness of the size."""
         preferred = next(cpu for size, cpu in _PREFERRED if len(nodes) + offerings.starting <= size)
-        cpu = np.maximum(offerings.allocatable(CPU), 1)
+        cpu = np.maximum(offerings.cpu_capacity, 1)
         unfitness = np.maximum(preferred / cpu, cpu / preferred)
         # The more machines are bought, the less their size matters.
         unfitness = (unfitness - 1) * (1 - np.tanh((offerings.count - 1) / 15)) + 1
