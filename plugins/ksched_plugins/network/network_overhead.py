@@ -12,20 +12,23 @@ from __future__ import annotations
 import numpy as np
 from pydantic import Field
 
-from ksched.framework import Cycle
+from ksched.framework import Cycle, Status
 from ksched.objects.wellknown import REGION_LABEL, ZONE_LABEL
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int64Array, StrArray
-from ksched_plugins.plugin_args import PluginArgs
+from ksched_plugins.network.topological_sort import AppGroupArgs
 
 _SAME_NODE = 0
 _SAME_ZONE = 1
 _WITHOUT_ZONE = 100
+_REPLACED_BY_ROUND_TRIPS = "ignored: the cluster's round trips replace the NetworkTopology"
 
 
-class NetworkOverheadArgs(PluginArgs):
-    """The limit that upstream reads from each dependency of an AppGroup."""
+class NetworkOverheadArgs(AppGroupArgs):
+    """Upstream's arguments, and the limit that it reads from each dependency of an AppGroup."""
 
+    network_topology_name: str | None = Field(None, exclude=True, description=_REPLACED_BY_ROUND_TRIPS)
+    weights_name: str | None = Field(None, exclude=True, description=_REPLACED_BY_ROUND_TRIPS)
     max_network_cost: int | None = Field(
         None, ge=0, description="the longest round trip to another zone, in ms; default: no node is rejected"
     )
@@ -58,6 +61,10 @@ class NetworkOverhead:
 
     def __init__(self, args: NetworkOverheadArgs) -> None:
         self._limit = args.max_network_cost
+
+    def pre_filter(self, cycle: Cycle, pod: PodView) -> Status | None:
+        """Skip the filter if there is no limit. Upstream's profiles enable the plugin at this point."""
+        return Status.skip() if self._limit is None else None
 
     def filter(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> dict[str, BoolArray] | None:
         """Reject the nodes from which more called replicas are beyond the limit than within it."""

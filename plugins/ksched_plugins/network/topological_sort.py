@@ -15,9 +15,17 @@ from collections.abc import Sequence
 from graphlib import TopologicalSorter
 
 import numpy as np
+from pydantic import Field
 
 from ksched.tables import PodView
 from ksched.tables.network import Dependency, JobKey, shown_network
+from ksched_plugins.plugin_args import PluginArgs
+
+
+class AppGroupArgs(PluginArgs):
+    """Where upstream looks for its custom resources."""
+
+    namespaces: tuple[str, ...] = Field((), exclude=True, description="ignored: the calls replace the AppGroups")
 
 
 class TopologicalSort:
@@ -28,8 +36,9 @@ class TopologicalSort:
     """
 
     name = "TopologicalSort"
+    Args = AppGroupArgs
 
-    def __init__(self) -> None:
+    def __init__(self, args: AppGroupArgs | None = None) -> None:
         self._graph: Sequence[Dependency] = ()
         self._ranks: dict[JobKey, int] = {}
 

@@ -3,6 +3,7 @@
 import pytest
 
 from ksched.experiments.study.policy_traits import with_preferences
+from ksched.framework import load_configuration
 from ksched.runs.policies import ClusterTraits, complete, read_policy
 from ksched.runs.policies.names import fragment_of_names
 from ksched.tables import PodView
@@ -46,3 +47,14 @@ def test_the_weights_are_those_of_upstreams_profile(name):
     assert weights_of(name) == upstream
     assert weights_of(with_preferences(fragment_of_names([name]), {"NodeAffinity"})) == upstream
     assert weights_of("NetworkOverhead") == {"NetworkOverhead": 1}
+
+
+def test_a_profile_with_upstreams_points_and_arguments_loads():
+    overhead, order = {"enabled": [{"name": "NetworkOverhead"}]}, {"enabled": [{"name": "TopologicalSort"}]}
+    plugins = dict.fromkeys(("preFilter", "filter", "score"), overhead)
+    plugins["queueSort"] = order | {"disabled": [{"name": "*"}]}
+    args = {"namespaces": ["shop"], "weightsName": "UserDefined", "networkTopologyName": "zones"}
+    config = [{"name": "TopologicalSort", "args": {"namespaces": ["shop"]}}, {"name": "NetworkOverhead", "args": args}]
+    (profile,) = load_configuration({"profiles": [{"plugins": plugins, "pluginConfig": config}]}).profiles
+    assert [entry.plugin.name for entry in profile.points["queueSort"]] == ["TopologicalSort"]
+    assert "NetworkOverhead" in [entry.plugin.name for entry in profile.points["preFilter"]]
