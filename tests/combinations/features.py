@@ -680,6 +680,13 @@ def kueue_topology(s, rng):
         s.quotas = {}
 
 
+@feature(0.3, needs="kueue")
+def kueue_pods_ready(s, rng):
+    """The timeout is short enough for workloads to lose their quota while they wait for nodes."""
+    strategy = {"backoffBaseSeconds": 5, "backoffMaxSeconds": 20, "timestamp": rng.choice(["Eviction", "Creation"])}
+    s.policy["args"]["Kueue"]["waitForPodsReady"] = {"timeout": "47s", "requeuingStrategy": strategy}
+
+
 @feature(0.2, needs="kueue")
 def kueue_handover(s, rng):
     s.policy["args"]["Kueue"]["handoverSeconds"] = rng.choice([0.5, 2.2])

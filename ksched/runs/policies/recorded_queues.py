@@ -79,8 +79,9 @@ def _recorded_args(given: Json, manifests: Sequence[Json]) -> Json:
     else:
         kept = list(manifests)
     # Kueue's own settings are in a ConfigMap, which is never read. They may exclude resources from quota, its webhook
-    # has labelled the jobs of default queues already, and it reports shares only under fair sharing.
+    # has labelled jobs with the default queue and class, and it reports shares only under fair sharing.
     args = {"manifests": kept, "quotaCheckStrategy": "IgnoreUndeclared", "localQueueDefaulting": False}
+    args["workloadPriorityClassDefaulting"] = False
     if any(at(manifest, "status.fairSharing") is not None for manifest in manifests):
         args["fairSharing"] = {}
     return args

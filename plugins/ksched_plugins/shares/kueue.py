@@ -23,6 +23,7 @@ from ksched_plugins.shares.kueue_spec import KueueArgs, cluster_queues
 from ksched_plugins.shares.kueue_submissions import Key, Submission, Submissions, resource_names, size_of
 from ksched_plugins.shares.kueue_topology import TopologyAssignments
 from ksched_plugins.shares.lenders import Lenders
+from ksched_plugins.shares.pods_ready import PodsReady
 from ksched_plugins.shares.quota import PodSet, Workload, upper_limits
 
 _OWNER_PATIENCE_S = 5
@@ -58,6 +59,7 @@ class Kueue:
         strategies = args.fair_sharing.preemption_strategies if args.fair_sharing is not None else None
         self._admission = Admission(self._queues.values(), strategies)
         self._handover = Handover(args.handover_seconds)
+        self._pods_ready = PodsReady(args.wait_for_pods_ready)
         self._lenders = Lenders(objects, self._queues)
         self._jobs: dict[str, KueueJob] = {}
         """By the name of the workload."""
@@ -115,12 +117,16 @@ class Kueue:
             self._submit(jobs, row)
         rows += self._refill_groups(jobs)
         rows += self._follow_nodes(plan, jobs, rows)
+        rows += self._evict_unready(plan, jobs, rows)
+        known = len(rows)
         while self._changed:
             self._changed = False
             rows += self._admit(plan, jobs)
             rows += self._follow_nodes(plan, jobs, [])
         if self._topology is not None:
             rows += self._topology.apply()
+        self._observe_readiness(jobs, self._workloads_in(jobs, rows[known:]))
+        plan.wake_at(self._pods_ready.next_due_s)
         for row in dict.fromkeys(rows):
             problems = [self._problem(plan, jobs, row, pod) for pod in jobs.members(row)]
             granted[row] = problems.count(None)
@@ -201,11 +207,15 @@ class Kueue:
             if job.has_quota and self._handover.delays_release(uid, job.queue, self._now_s):
                 continue
             if not job.workload.evicted:
-                self._admission.demand_changed()
+                self._demand_changed()
             self._leave(job, uid)
         for name in self._handover.due_retries(self._now_s):
             self._admission.released(self._queues[name])
             self._changed = True
+
+    def _demand_changed(self) -> None:
+        self._admission.demand_changed()
+        self._pods_ready.demand_changed(self._now_s)
 
     def _retry_all(self) -> None:
         self._changed = True
@@ -322,7 +332,7 @@ class Kueue:
         assert queue is not None
         if key not in self._created:
             self._created[key] = self._arrivals = self._arrivals + 1
-            self._admission.demand_changed()
+            self._demand_changed()
         name = _name_of(key)
         if name in self._jobs:  # pods arriving after admission form a separate workload
             self._additions += 1
@@ -369,8 +379,10 @@ class Kueue:
         self._touch(job)
         if job.owner is not None and self._of_owner.get(job.owner.metadata.uid) is job:
             del self._of_owner[job.owner.metadata.uid]
-        if not job.workload.evicted and self._open.get(job.key, job) is job:
+        has_ended = not job.workload.evicted and self._open.get(job.key, job) is job
+        if has_ended:
             self._created.pop(job.key, None)
+        self._pods_ready.forget(job, has_ended=has_ended)
         self._changed = True
         if job.is_admitted:
             job.queue.release(job.workload)
@@ -392,10 +404,14 @@ class Kueue:
             self._enqueue(job)
 
     def _enqueue(self, job: KueueJob) -> None:
-        """Let a pending workload compete for quota only if it has all its pods and its queues exist."""
+        """Let a pending workload compete for quota only if it has all its pods, and nothing holds it back."""
         self._admission.remove(job.queue, job.workload)
-        if job.size >= job.min_pods and not self._lenders.obstacle(job.local_queue, job.queue):
+        if job.size >= job.min_pods and not self._hold(job):
             self._admission.add(job.queue, job.workload)
+
+    def _hold(self, job: KueueJob) -> str | None:
+        """Return why a workload may not ask for quota: its queues do not exist, or it has to back off."""
+        return self._lenders.obstacle(job.local_queue, job.queue) or self._pods_ready.obstacle(job.key)
 
     def _stop(self, plan: JobPlan, jobs: JobTable, job: KueueJob, reason: str, preemptor: int | None = None) -> None:
         """Stop an evicted workload. A Job is suspended, so that its pods do not count toward its backoffLimit."""
@@ -408,20 +424,60 @@ class Kueue:
             for uid in [uid for uid in job.pods if uid in self._gone]:  # it was migrating, or had lost them
                 self._leave(job, uid)
 
+    def _evict(self, plan: JobPlan, jobs: JobTable, job: KueueJob, reason: str) -> list[int]:
+        """Take a workload's quota, let it wait again, and return its rows."""
+        job.workload.evicted = True
+        rows = job.rows(jobs)
+        self._stop(plan, jobs, job, reason)
+        for row in rows:
+            self._submit(jobs, row)
+        return rows
+
+    def _workloads_in(self, jobs: JobTable, rows: list[int]) -> list[KueueJob]:
+        uids = (uid for row in rows for uid in self._of_row.get(jobs.id.item(row), ()))
+        return list(dict.fromkeys(self._job_of[uid] for uid in uids))
+
+    def _observe_readiness(self, jobs: JobTable, workloads: list[KueueJob]) -> None:
+        """Note which workloads are ready. Without an owner that reports it, a pod is ready once it has a node."""
+        for job in workloads:
+            if not job.has_quota:
+                is_ready = False
+            elif job.owner is not None:
+                is_ready = self._submissions.is_ready(job.owner)
+            else:
+                is_ready = jobs.size[job.rows(jobs)].sum() >= min(job.min_pods, job.size)
+            self._pods_ready.observe(job, is_ready, self._now_s)
+
+    def _evict_unready(self, plan: JobPlan, jobs: JobTable, rows: list[int]) -> list[int]:
+        """Evict the workloads that are not ready in time, requeue earlier ones, and return the rows of both."""
+        owners, self._submissions.changed_readiness = self._submissions.changed_readiness, {}
+        changed = [self._of_owner[uid] for uid in owners if uid in self._of_owner]
+        changed += [self._job_of[uid] for uid in self._gone]
+        changed += self._workloads_in(jobs, rows)
+        self._observe_readiness(jobs, changed + self._pods_ready.overdue(self._now_s))
+        affected: list[int] = []
+        for job in self._pods_ready.overdue(self._now_s):
+            self._pods_ready.back_off(job, self._now_s)
+            if self._pods_ready.strategy.timestamp == "Eviction":
+                self._created[job.key] = self._arrivals = self._arrivals + 1
+            affected += self._evict(plan, jobs, job, "its pods did not get ready in time (waitForPodsReady)")
+        for key in self._pods_ready.requeued(self._now_s):
+            if key in self._open:
+                self._enqueue(self._open[key])
+                self._changed = True
+                affected += self._open[key].rows(jobs)
+        return affected
+
     def _follow_nodes(self, plan: JobPlan, jobs: JobTable, rows: list[int]) -> list[int]:
         """Update the topology assignments, and return the rows of workloads that lost theirs and wait again."""
         if self._topology is None:
             return []
-        for uid in (uid for row in rows for uid in self._of_row.get(jobs.id.item(row), ())):
-            self._topology.touch(self._job_of[uid])
+        for job in self._workloads_in(jobs, rows):
+            self._topology.touch(job)
         changed: list[int] = []
         while lost := self._topology.update(plan, jobs):
             for job in lost:
-                job.workload.evicted, own = True, job.rows(jobs)
-                self._stop(plan, jobs, job, "the nodes assigned to it are no longer free")
-                for row in own:
-                    self._submit(jobs, row)
-                changed += own
+                changed += self._evict(plan, jobs, job, "the nodes assigned to it are no longer free")
         if self._topology.has_more_capacity():
             self._retry_all()
         return changed
@@ -508,8 +564,8 @@ class Kueue:
         topology = None if job.workload.evicted else self._topology
         if job.has_quota:
             return None if topology is None else topology.pod_obstacle(job, pod)
-        if absence := self._lenders.obstacle(job.local_queue, job.queue):
-            return absence
+        if hold := self._hold(job):
+            return hold
         if topology is not None and (obstacle := topology.lasting_obstacle(job)):
             plan.warn(f"jobs get no quota, and cause no scale-up: {obstacle}")
             return obstacle

@@ -22,6 +22,8 @@ class KueueJob:
     workload: Workload
     pods: dict[str, int] = field(default_factory=dict)
     is_admitted: bool = False
+    was_ready: bool = False
+    """Whether its pods have been ready since it was admitted."""
     min_pods: int = 1
     """It is not considered for admission with fewer pods."""
     local_queue: str = ""

@@ -10,6 +10,7 @@ from typing import Annotated, Any, ClassVar, Literal
 from pydantic import AfterValidator, BeforeValidator, Field, field_validator, model_serializer, model_validator
 
 from ksched.common.documents import Document, validated
+from ksched.common.times import parse_go_duration
 from ksched.errors import InputError
 from ksched.framework import InputFile
 from ksched.objects import CPU
@@ -190,6 +191,35 @@ class FairSharing(PluginArgs):
     )
 
 
+class RequeuingStrategy(PluginArgs):
+    """How a workload queues again after its pods did not get ready."""
+
+    timestamp: Literal["Eviction", "Creation"] = Field("Eviction", description="what its position in the queue follows")
+    backoff_limit_count: int | None = Field(None, ge=0, description="how often it is requeued; null: without end")
+    backoff_base_seconds: int = Field(60, ge=0, description="the first delay, which doubles each time")
+    backoff_max_seconds: int = Field(3600, ge=0, description="the longest delay")
+
+
+class WaitForPodsReady(PluginArgs):
+    """``waitForPodsReady`` as in Kueue's configuration."""
+
+    timeout: str = Field("30m", description="the time from admission in which a workload's pods have to get ready")
+    recovery_timeout: str | None = Field(
+        None, description="the time in which they have to get ready again; null: `timeout`, 0s: no limit"
+    )
+    block_admission: bool = Field(False, description="only false is modelled")
+    requeuing_strategy: RequeuingStrategy = Field(RequeuingStrategy(), description="what follows an eviction")
+
+    @model_validator(mode="after")
+    def _is_modelled(self) -> WaitForPodsReady:
+        if self.block_admission:
+            raise ValueError("blockAdmission is not modelled: remove it, and add Coscheduling to start gangs whole")
+        parse_go_duration(self.recovery_timeout or "0s")
+        if not parse_go_duration(self.timeout):
+            raise ValueError("timeout must be above 0: write waitForPodsReady: null for no limit")
+        return self
+
+
 def _by_name(given: Any) -> Any:
     """Convert manifests to a mapping from name to spec."""
     if not isinstance(given, Sequence) or isinstance(given, str):
@@ -219,7 +249,9 @@ class KueueArgs(PluginArgs):
     ClusterQueue, or ``queue/flavor`` -> resource -> an amount that replaces its nominalQuota; ``gpu`` stands for any
     vendor's. ``localQueueDefaulting``: whether a LocalQueue named default gets the workloads that name no queue. On a
     cluster's history, the recorded objects are the default ``manifests``. ``handoverSeconds``: the time from the end of
-    a trace's pod until a waiting workload gets its quota; on a history, the recorded median."""
+    a trace's pod until a waiting workload gets its quota; on a history, the recorded median.
+    ``workloadPriorityClassDefaulting``: whether a WorkloadPriorityClass named default applies to the workloads that
+    name none. ``waitForPodsReady``: when a workload whose pods are not ready loses its quota; null: never."""
 
     cluster_queues: Annotated[dict[str, ClusterQueueSpec], BeforeValidator(_by_name)] = Field(default_factory=dict)
     file: InputFile = ""
@@ -231,6 +263,8 @@ class KueueArgs(PluginArgs):
     nominal_quotas: dict[str, dict[str, Amount]] = Field(default_factory=dict)
     local_queue_defaulting: bool = True
     handover_seconds: float = Field(0, ge=0, le=3600)
+    workload_priority_class_defaulting: bool = True
+    wait_for_pods_ready: WaitForPodsReady | None = WaitForPodsReady()
 
     @model_validator(mode="before")
     @classmethod

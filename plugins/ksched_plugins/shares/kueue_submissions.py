@@ -36,11 +36,17 @@ from ksched_plugins.topology.constraints import KEYS
 Key = tuple[str, str]
 """The namespace and name of a workload."""
 
-_DEFAULT_QUEUE = "default"
-"""A LocalQueue of this name receives the workloads of its namespace that name none."""
+_DEFAULT = "default"
+"""A LocalQueue or WorkloadPriorityClass of this name applies to the workloads that name none."""
 _SINGLE_POD = "pod/"
 """The beginning of the name of a workload that ends with its only pod."""
-_UNMODELLED = ("job-min-parallelism", "elastic-job", "max-exec-time-seconds", "prebuilt-workload-name")
+_UNMODELLED = (
+    "job-min-parallelism",
+    "elastic-job",
+    "max-exec-time-seconds",
+    "prebuilt-workload-name",
+    "wait-for-pods-ready",
+)
 """Beginnings of the names of Kueue's labels and annotations that have no effect here."""
 _RETRIABLE = "kueue.x-k8s.io/retriable-in-group"
 _SERVING = "kueue.x-k8s.io/pod-group-serving"
@@ -129,6 +135,8 @@ class Submissions:
     def __init__(self, args: KueueArgs, objects: KueueObjects, queues: Mapping[str, ClusterQueue]) -> None:
         self.resized: dict[str | None, int] = {}
         """The new sizes of owners by uid, until the caller clears them."""
+        self.changed_readiness: dict[str | None, None] = {}
+        """The uids of owners that became ready or unready, until the caller clears them."""
         self.warnings = dict.fromkeys(objects.warnings)
         self.topology_request = "a ResourceFlavor's topologyName" if objects.has_topology else None
         """Something that asks for a topology, once one was seen."""
@@ -182,10 +190,18 @@ class Submissions:
             self._owners[owner_key(new)] = new
         if isinstance(new, Job) and _is_at_rest(new) and self._queue_name(new.namespace, new.metadata.labels):
             self.set_suspended(new, False)
-        is_resized = isinstance(owner, Job | StatefulSet) and size_of(old) != size_of(new)
-        if is_resized and self._queue_name(owner.namespace, owner.metadata.labels):
-            self.resized[owner.metadata.uid] = size_of(new)
-        return is_resized or old is None or new is None or old.metadata.labels != new.metadata.labels
+        if isinstance(owner, Job | StatefulSet) and self._queue_name(owner.namespace, owner.metadata.labels):
+            if size_of(old) != size_of(new):
+                self.resized[owner.metadata.uid] = size_of(new)
+            if _is_ready(old) != _is_ready(new):
+                self.changed_readiness[owner.metadata.uid] = None
+        if self.resized or self.changed_readiness:
+            return True
+        return old is None or new is None or old.metadata.labels != new.metadata.labels
+
+    def is_ready(self, owner: Job | StatefulSet) -> bool:
+        """Return whether an owner reports that its pods are ready."""
+        return _is_ready(self._owners.get(owner_key(owner)))
 
     def set_suspended(self, job: Job, suspended: bool) -> None:
         """Suspend or resume a Job. Pods that its controller deletes for that do not count as failed."""
@@ -240,8 +256,12 @@ class Submissions:
         return found
 
     def _queue_name(self, namespace: str, labels: Mapping[str, str]) -> str | None:
-        has_default = self._args.local_queue_defaulting and (namespace, _DEFAULT_QUEUE) in self._objects.local_queues
-        return labels.get(QUEUE_NAME) or (_DEFAULT_QUEUE if has_default else None)
+        has_default = self._args.local_queue_defaulting and (namespace, _DEFAULT) in self._objects.local_queues
+        return labels.get(QUEUE_NAME) or (_DEFAULT if has_default else None)
+
+    def _class_name(self, labels: Mapping[str, str]) -> str | None:
+        has_default = self._args.workload_priority_class_defaulting and _DEFAULT in self._objects.priorities
+        return labels.get(PRIORITY_CLASS) or (_DEFAULT if has_default else None)
 
     def _of_owner_name(self, pod: PodView, name: str) -> Submission:
         """Submit a pod under its queue, tenant or user. These names have no namespace."""
@@ -263,7 +283,7 @@ class Submissions:
         """Submit a pod by Kueue's rules. ``source`` is the pod or the owner that names the LocalQueue."""
         self._warn_of_unmodelled(source.metadata.labels, source.metadata.annotations, pod.annotations)
         queue, problem = self._resolve(namespace, name)
-        class_name = source.metadata.labels.get(PRIORITY_CLASS)
+        class_name = self._class_name(source.metadata.labels)
         recorded = pod.annotations.get(WORKLOAD_PRIORITY) if WORKLOAD_ANNOTATION in pod.annotations else None
         if class_name and class_name not in self._objects.priorities and recorded is None:
             problem = problem or f"WorkloadPriorityClass {class_name} does not exist"
@@ -351,9 +371,21 @@ def size_of(owner: Job | StatefulSet | None) -> int:
         return 1 if owner.spec.replicas is None else owner.spec.replicas
     if any(one.type in ("Complete", "Failed") and one.status == "True" for one in owner.status.conditions):
         return 0
-    parallelism = 1 if owner.spec.parallelism is None else owner.spec.parallelism
-    completions = parallelism if owner.spec.completions is None else owner.spec.completions
+    parallelism, completions = _counts(owner)
     return max(min(parallelism, completions - (owner.status.succeeded or 0)), 0)
+
+
+def _counts(job: Job) -> tuple[int, int]:
+    """Return a Job's parallelism and completions."""
+    parallelism = 1 if job.spec.parallelism is None else job.spec.parallelism
+    return parallelism, parallelism if job.spec.completions is None else job.spec.completions
+
+
+def _is_ready(owner: KubeObject | None) -> bool:
+    """Return whether all pods that an owner starts with are ready or have succeeded (upstream: PodsReady)."""
+    if isinstance(owner, Job):
+        return (owner.status.ready or 0) + (owner.status.succeeded or 0) >= min(_counts(owner))
+    return isinstance(owner, StatefulSet) and (owner.status.ready_replicas or 0) >= size_of(owner)
 
 
 def _asks_for_topology(pod: PodView) -> bool:

@@ -90,6 +90,16 @@ def test_queues_among_the_manifests_admit_jobs_as_a_whole(tmp_path, version, sus
     assert (played.starts("a"), played.starts("b"), played.warnings) == ([0, 0], [2, 2], "")
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(("args", "order"), [({}, "ac"), ({"workloadPriorityClassDefaulting": False}, "ca")])
+def test_the_class_called_default_applies_to_jobs_that_name_none(tmp_path, args, order):
+    classes = [kueue("WorkloadPriorityClass", name, value=value) for name, value in (("default", 9), ("low", 1))]
+    waiting = [job("c", labels={QUEUE: "q", "kueue.x-k8s.io/priority-class": "low"}), job("a")]
+    policy = {"policy": {"plugins": ["Kueue"], "args": {"Kueue": args}}}
+    played = Played(tmp_path, policy, *queues(2), *classes, job("first"), {"at": "1m"}, *waiting)
+    assert [played.starts(name)[0] for name in order] == [2, 4]
+
+
 def test_a_job_larger_than_its_quota_starts_no_pod(tmp_path):
     played = Played(tmp_path, *queues(3), job("a", 4))
     assert not played.starts()
