@@ -6,15 +6,21 @@ from ksched.errors import InputError
 from ksched.framework.kubernetes.version import version_of_nodes
 from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.traces import Trace
+from ksched.traces.formats import kubectl
 from ksched.traces.kubernetes.cluster_record import PART_OF_CLUSTER, UNREAD_BUDGETS
 from ksched.traces.kubernetes.inventory import EXPORT
 from ksched.traces.kubernetes.recorded import recorded_objects
 from ksched.traces.replaying.nodes import cluster_nodes
 
 
+def is_snapshot(trace: Trace) -> bool:
+    """Return whether a trace has the pods of one moment. If they declare their usage, its replays still take time."""
+    return trace.manifest.replay_mode == "snapshot" or trace.manifest.importer == kubectl.__name__
+
+
 def require_whole_cluster(trace: Trace) -> None:
     """Raise InputError if a dump shows that pods or nodes are missing: its nodes would look emptier than they are."""
-    if trace.manifest.replay_mode != "snapshot" or trace.nodes["details"].null_count:
+    if not is_snapshot(trace) or trace.nodes["details"].null_count:
         return  # a history, or the dump's pods on nodes of the user's choice
     for warning in trace.manifest.warnings:
         if warning.kind in PART_OF_CLUSTER:

@@ -29,7 +29,7 @@ from ksched.runs.input_names import trace_names
 from ksched.runs.run_spec import RunSpec
 from ksched.sizing.pools.budgets import is_ready
 from ksched.sizing.pools.cluster import Replica, SizedCluster
-from ksched.sizing.pools.completeness import check_budgets
+from ksched.sizing.pools.completeness import check_budgets, is_snapshot
 from ksched.sizing.pools.drain_script import drain_flags, first_moves
 from ksched.sizing.pools.limits import named, obstacle
 from ksched.sizing.pools.packing import Packing, needs_queue, tolerates_cordon, uncached
@@ -63,7 +63,8 @@ def profiles_of(spec: RunSpec, copy: PrivateCopy | None = None) -> tuple[Profile
 def why_not_pools(plan: Plan, trace: Trace, targets: Sequence[Target], vary: str, kind: str | None) -> str | None:
     """Return why a search needs replays and a target; None if it can size pools."""
     spec, written = plan.selected[0], plan.experiment.document.data
-    if not is_cluster(trace) or spec.trace["mode"] != "snapshot":
+    keeps_mode = spec.trace["mode"] == trace.manifest.replay_mode
+    if not is_cluster(trace) or not (is_snapshot(trace) if keeps_mode else spec.trace["mode"] == "snapshot"):
         return "the workload is no snapshot of a Kubernetes cluster"
     require_nodes(trace)
     if [(one.name, one.holds(0), one.holds(1)) for one in targets] != [("unscheduled_pods", True, False)]:

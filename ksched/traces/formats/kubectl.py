@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import warnings
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from ksched.common.nouns import first_of
@@ -41,6 +41,7 @@ from ksched.traces.kubernetes.device_claims import DeviceClaims, UnusableClaims
 from ksched.traces.kubernetes.dump_files import DumpFiles
 from ksched.traces.kubernetes.inventory import EXPORT
 from ksched.traces.kubernetes.machines import as_static_pods, is_virtual, per_node_pods
+from ksched.traces.kubernetes.measurements import Measured, Windows
 from ksched.traces.kubernetes.node_rows import usable_node
 from ksched.traces.kubernetes.queueing_kinds import CONFIGURATION
 from ksched.traces.kubernetes.reduction import CLAIM, KINDS, Json, at, in_pod_group, namespace_of, selected_labels
@@ -87,9 +88,18 @@ def dump_name(paths: Sequence[Path]) -> str:
 
 
 def trace_of(
-    dump: DumpFiles, record: ClusterRecord, objects: list[KubeObject], name: str, *, are_applied: bool
+    dump: DumpFiles,
+    record: ClusterRecord,
+    objects: list[KubeObject],
+    name: str,
+    usage: Mapping[str, Sequence[Windows]],
+    *,
+    are_applied: bool,
 ) -> Trace:
-    """Build the trace of a dump's objects. If they ``are_applied``, the model's controllers have created the pods."""
+    """Build the trace of a dump's objects. If they ``are_applied``, the model's controllers have created the pods.
+
+    ``usage`` is that of some pods from their submission on, by key. It needs a replay that lasts as long.
+    """
     drops = Counter[str]()
     origin = _APPLIED if are_applied else SURVIVORS
     # In the api-server's order, so that the order of the files decides only who gets a scarce quota.
@@ -130,6 +140,8 @@ def trace_of(
             if pod.metadata.creation_timestamp and not is_tied:
                 submit = seconds(pod.metadata.creation_timestamp)
             row = _add_pod(record, devices, pod, manifest, submit, is_pinned=pod.key in pinned)
+            if pod.key in usage:
+                row.measured = (Measured(pod.name, usage[pod.key]).moved(submit),)
             row.state = (pod.status.phase or "pending").casefold()
             if pod.status.start_time:
                 row.start = seconds(pod.status.start_time)
@@ -162,13 +174,14 @@ def trace_of(
         "source": "a Kubernetes cluster at one moment",
         "drops": dict(drops),
         "changes": {origin: 1},
-        "replay_mode": "snapshot",
+        "replay_mode": "timestamp" if usage else "snapshot",
         "lists_budgets": bool(dump.budgets) or PodDisruptionBudget.KIND in dump.complete_kinds,
         "importer": __name__,
         "importer_version": CONTROLLERS_VERSION,
         "source_files": tuple(dump.sources),
     }
-    return record.trace([(node, {}) for node in nodes], name=name, manifest=facts)
+    end = max((own.ends[-1] for row in record.pods for pod in row.measured for own in pod.usage), default=None)
+    return record.trace([(node, {}) for node in nodes], name=name, manifest=facts, end=end)
 
 
 def has_run(objects: Sequence[KubeObject]) -> bool:

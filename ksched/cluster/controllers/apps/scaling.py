@@ -230,8 +230,8 @@ def _shared_load(
     except (KeyError, ValueError):
         return None
     ready = _ready(pods)
-    idle = {pod.metadata.uid or "": _split(0, pod, resource) for pod in unready}
-    return idle | {uid: _split(load // len(ready), pod, resource) for uid, pod in ready.items()}
+    idle = {pod.metadata.uid or "": split_load(0, pod, resource) for pod in unready}
+    return idle | {uid: split_load(load // len(ready), pod, resource) for uid, pod in ready.items()}
 
 
 def usage_of(
@@ -273,7 +273,7 @@ def load_limit(spec: PodSpec, resource: str) -> int | None:
     return min(bounds, default=None)
 
 
-def _split(total: int, pod: Pod, resource: str) -> dict[str, int]:
+def split_load(total: int, pod: Pod, resource: str) -> dict[str, int]:
     """Divide ``total`` among a pod's containers by their requests, or evenly if one has none, preserving the sum.
 
     What exceeds the limit of one container goes to the others, for as long as one is below its limit.

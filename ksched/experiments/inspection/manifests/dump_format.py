@@ -81,10 +81,13 @@ def import_dump(
 
 
 def _trace_of(dump: DumpFiles, record: ClusterRecord, objects: list[KubeObject], name: str) -> Trace:
-    if dump.bound_pods or has_run(objects):
-        return trace_of(dump, record, objects, name, are_applied=False)
-    objects = _apply(objects, record, dump)
-    return trace_of(dump, record, objects, name, are_applied=has_run(objects))
+    from ksched.experiments.inspection.manifests.declared_usage import declared_usage  # which loads the controllers
+
+    are_applied = False
+    if not (dump.bound_pods or has_run(objects)):
+        objects = _apply(objects, record, dump)
+        are_applied = has_run(objects)
+    return trace_of(dump, record, objects, name, declared_usage(objects, dump.where), are_applied=are_applied)
 
 
 def _apply(objects: Sequence[KubeObject], record: ClusterRecord, dump: DumpFiles) -> list[KubeObject]:
