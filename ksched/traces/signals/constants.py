@@ -28,7 +28,7 @@ def constant_signals(rows: Rows, columns: Mapping[str, pa.Array]) -> dict[str, S
     signals: dict[str, Signal] = {}
     for header, cells in columns.items():
         quantity = quantity_of(header)
-        if quantity is None or quantity.name in signals or not quantity.is_understood:
+        if quantity is None or quantity.name not in _PLAIN_NAMES.keys() - signals or not quantity.is_understood:
             continue
         if quantity.unit.kwh is None and not _PLAIN_NAMES[quantity.name].fullmatch(words_of(header)):
             continue

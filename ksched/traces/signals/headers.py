@@ -29,7 +29,7 @@ _ZONE = r"zone|region|country|area|site|location|datacenter"
 _OPERATORS_PLACE = r"dnoregion|short ?name|map ?code|bzn|pnode name|settlement point( name)?"
 _PLACE = re.compile(rf"\b({_ZONE}|ba|node|host|hostname|machine|server)|^({_OPERATORS_PLACE})$")
 _NODE_ZONE = re.compile(rf"\b({_ZONE}|data cent(er|re)|grid|market|city|state|dc|ba|bzn)\b")
-_CARBON = re.compile(r"carbon|co2|\bghg\b|emission|\bintensity\b|\bmoer\b|\baoer\b|^ci$")
+_CARBON = re.compile(r"carbon|co2|\bghg\b|emission|\bintensity\b|\b[ma]oer\b|^ci$")
 _NOT_INTENSITY = re.compile(
     r"%|perc|pct|share|\b(free|low|zero|index|price|cost|tax|total|budget|energy intensity|version|ppm)\b"
     r"|\b(nox|so2|ch4|n2o|water)\b"
@@ -40,10 +40,11 @@ _SEPARATORS = re.compile(r"[\s_:.,|(\[]+")
 
 
 class Quantity(NamedTuple):
-    """A signal's name, and the unit that its header states."""
+    """A signal's name, and the unit that its header states. That of WattTime's rates ``is_implied``."""
 
     name: str
     unit: Unit = Unit()
+    is_implied: bool = False
 
     @property
     def factor(self) -> float | None:
@@ -187,14 +188,16 @@ def is_vague(header: str) -> bool:
 
 
 def quantity_of(header: str) -> Quantity | None:
-    """Recognize carbon intensity or the price of electricity."""
+    """Recognize carbon intensity, the price of electricity, or a quantity that only looks like a price."""
     words = words_of(header)
+    if "health damage" in words:  # WattTime values it in dollars per MWh, but nobody pays that
+        return Quantity("health_damage")
     mass = units.mass_per_energy(header)
     if _CARBON.search(words) or (mass.amount and mass.kwh and not _is_price_in_pounds(words)):
         if _NOT_INTENSITY.search(words) or _is_amount(words, mass):
             return None
-        if "moer" in words and mass == Unit():  # WattTime's unit
-            return Quantity(CARBON, Unit(units.GRAMS_PER_POUND, 1000))
+        if re.search("[ma]oer", words) and mass == Unit():
+            return Quantity(CARBON, Unit(units.GRAMS_PER_POUND, 1000), is_implied=True)
         return Quantity(CARBON, mass)
     money = units.money_per_energy(header)
     if _PRICE.search(words) and money.kwh is None:
@@ -206,7 +209,7 @@ def quantity_of(header: str) -> Quantity | None:
 
 def _is_amount(words: str, mass: Unit) -> bool:
     """Return whether a header gives emissions, rather than emissions per energy. ``carbon_g`` is short for g/kWh."""
-    if mass.amount is None or mass.kwh is not None or re.search("intensity|factor|moer", words):
+    if mass.amount is None or mass.kwh is not None or re.search("intensity|factor|[ma]oer", words):
         return False
     return mass != Unit(1.0) or bool(re.search(r"\bg(rams?)? ?co2", words))
 

@@ -246,7 +246,7 @@ def _quantity(table: Samples, header: str) -> Quantity | None:
         return Quantity(SPEED)
     quantity = headers.quantity_of(header)
     units = _stated(table.units)
-    if not units or (quantity is not None and quantity.unit.kwh is not None):
+    if not units or (quantity is not None and quantity.unit.kwh is not None and not quantity.is_implied):
         return quantity
     if quantity is None and len(table.values) > 1 and not headers.is_vague(header):
         return None
@@ -254,7 +254,7 @@ def _quantity(table: Samples, header: str) -> Quantity | None:
     if len(readings) > 1:
         problem = f"the column unit has several values: {first_of(units, _MAX_NAMED)}"
         raise InputError(problem, where=table.rows.where, hint="give a file for each")
-    return readings.pop() or quantity
+    return readings.pop() or (quantity and Quantity(header))  # such as a rate's percentile
 
 
 def _wide_quantity(table: Samples, header: str, rest: str) -> Quantity:
@@ -301,7 +301,7 @@ def _quantity_of_file(table: Samples, header: str) -> Quantity:
     of_file = headers.quantity_of(_file_name(table))
     if of_file is None:
         return Quantity(SPEED)
-    of_header = _quantity(table, f"{of_file.name} intensity {header}" if of_file.name == CARBON else f"price {header}")
+    of_header = _quantity(table, f"{of_file.name} {'intensity ' * (of_file.name == CARBON)}{header}")
     return of_file if of_header in (None, Quantity(of_file.name)) else of_header or of_file
 
 
@@ -317,7 +317,7 @@ def _factors(table: Samples, quantities: Mapping[str, Quantity]) -> dict[str, fl
     """Return the factor of each column of one signal. Those that state no unit share one."""
     if any(quantity.name == SPEED for quantity in quantities.values()):
         return {header: _speed_factor(table, header) for header in quantities}
-    unstated = [header for header, quantity in quantities.items() if quantity.factor is None]
+    unstated = [header for header, quantity in quantities.items() if quantity.factor is None or quantity.is_implied]
     medians = [np.nanmedian(np.abs(_thinned(table.values[header]))) for header in unstated]
     usual = float(np.median(medians)) if medians else 0.0
     return {header: unit_factor(table.rows, header, quantity, usual) for header, quantity in quantities.items()}
@@ -364,6 +364,9 @@ def unit_factor(rows: Rows, header: str, quantity: Quantity, usual: float) -> fl
     if factor is None and quantity.unit.currencies and usual >= 1:
         warn("read as a price per kWh; if that is wrong, add the unit to the header, as in 'price (EUR/MWh)'")
         return 1.0
+    if quantity.is_implied and 0 < usual < _MIN_GRAMS_PER_KWH:
+        warn("read as kg/kWh, as in California's SGIP signal; if that is wrong, write 'moer (lb/MWh)'")
+        return 1000.0
     if factor is None and quantity.name == CARBON and 0 < usual < _MIN_GRAMS_PER_KWH:
         warn("read as g/kWh; if that is wrong, add the unit to the header, as in 'carbon (kg/kWh)'")
         return 1.0

@@ -25,6 +25,8 @@ _NUMBERED_PLACES = ("zone", "zone_id", "zoneid", "node", "node_id", "region_id",
 _NUMBER = r"^[-+−]?[.,]?\d[\d.,]*([eE][-+]?\d+)?$"
 _NOT_AVAILABLE = "n/e"
 """ENTSO-E's spelling of a missing value."""
+_DESCRIPTIONS = {"unit": "unit", "units": "unit", "currency": "currency", "signal_type": "signal", "datatype": "signal"}
+"""What the columns that describe a row's value say about it."""
 
 
 class Coded(NamedTuple):
@@ -109,7 +111,7 @@ def read_samples(table: Table, clock: Clock, decimal: str | None, node_headers: 
     columns = find_time_columns(first)
     others = [header for key, header in first.names.items() if key and header not in (columns.main, columns.clock)]
     others = [header for header in others if not is_further_time(first, header)]
-    units = {header: _Encoder() for header in others if column_key(header) in ("unit", "units", "currency")}
+    units = {header: _Encoder() for header in others if column_key(header) in _DESCRIPTIONS}
     units = {header: encoder for header, encoder in units.items() if not _has_numbers(first, header)}
     others = [header for header in others if header not in units]
     named = [header for header in others if _is_place(first, header, node_headers)]
@@ -129,17 +131,29 @@ def read_samples(table: Table, clock: Clock, decimal: str | None, node_headers: 
         for header, parts in numbers.items():
             parts.append(_numbers(rows, header))
     values = {header: np.concatenate(numbers.pop(header)) for header in list(numbers)}
+    stated = {_DESCRIPTIONS[column_key(header)]: encoder.finish() for header, encoder in units.items()}
+    if "signal" in stated:
+        values = _by_signal(values, stated["signal"])
     values = {header: column for header, column in values.items() if not np.isnan(column).all()}
     if not values:
         hint = "write a column such as carbon (g/kWh) or price (EUR/MWh), with numbers that have no unit"
         raise InputError("has no column of numbers beside its time", where=first.where, hint=hint)
 
-    rows = replace(first, columns={}, lines=None if first.lines is None else np.concatenate(lines))
+    names = first.names | {column_key(header): header for header in values}
+    rows = replace(first, columns={}, names=names, lines=None if first.lines is None else np.concatenate(lines))
     coded = time.finish()
     times = parse_times(_distinct_times(rows, columns.main, coded), columns, clock)
     coded_places = {header: encoder.finish() for header, encoder in places.items()}
-    stated = {column_key(header).removesuffix("s"): encoder.finish() for header, encoder in units.items()}
     return Samples(rows, coded, times, coded_places, values, stated.get("unit"), stated.get("currency"), ignored)
+
+
+def _by_signal(values: dict[str, Array], signals: Coded) -> dict[str, Array]:
+    """Divide a column such as ``value`` into one for each signal that its rows name."""
+    for header in filter(headers.is_vague, list(values)):
+        column = values.pop(header)
+        for code, name in enumerate(signals.cells.to_pylist()):
+            values[name or header] = np.where(signals.codes == code, column, np.nan)
+    return values
 
 
 def _distinct_times(rows: Rows, header: str, time: Coded) -> Rows:

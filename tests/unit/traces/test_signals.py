@@ -68,6 +68,8 @@ def test_all_forms_give_the_same_series(imported, texts):
         ("price ($/kWh)", "price", 80),
         ("price", "price", 0.08),
         ("moer", "carbon", 80 * 0.45359237),
+        ("co2_aoer", "carbon", 80 * 0.45359237),
+        ("health_damage ($/MWh)", "health_damage ($/MWh)", 80),
         ("carbonIntensity", "carbon", 80),
         ("tCO2/MWh", "carbon", 80_000),
         ("Carbon-free energy (%)", "Carbon-free energy (%)", 80),
@@ -90,6 +92,26 @@ def test_places_that_are_all_numbers_match_only_the_names_of_nodes(imported, cel
     text = f"time,zone,carbon\n@12:00,{first},400\n@12:00,{second},50\n@13:00,{first},300\n@13:00,{second},60\n"
     trace = imported(text, nodes=pd.DataFrame(cells).assign(cpu=4, mem_gb=8))
     assert hourly(trace) == (column, {first: {0: 400, 1: 300}, second: {0: 50, 1: 60}})
+
+
+@pytest.mark.parametrize(
+    ("file", "columns", "cells", "expected"),
+    [
+        ("CAISO_co2_aoer_2024-05-01", "value", "500", {"carbon": 226.8}),
+        ("CAISO_health_damage_2024-05-01", "value", "20", {"value": 20}),
+        ("carbon_intensity", "value,datatype,frequency", "500,MOER,300", {"carbon": 226.8, "frequency": 300}),
+        ("data", "value,signal_type,units", "500,co2_aoer,lbs_co2_per_mwh", {"carbon": 226.8}),
+        ("data", "value,signal_type,units", "500,co2_moer,g_co2_per_kwh", {"carbon": 500}),
+        ("co2_moer", "value,signal_type,units", "80,co2_moer,percentile", {"co2_moer": 80}),
+        ("carbon", "value,signal_type,units", "20,health_damage,usd_per_mwh", {"health_damage": 20}),
+        ("data", "value,signal_type", "500,co2_moer\n@12:00,20,health_damage", {"carbon": 226.8, "health_damage": 20}),
+        ("SGIP_CAISO_PGE", "moer", "0.4", {"carbon": 400}),
+    ],
+)
+def test_watttime_has_its_own_signals_and_units(imported, file, columns, cells, expected):
+    signals = signals_of(imported(f"point_time,{columns}\n@12:00,{cells}\n", name=file).table("signals"))
+    values = {name: signal.series[""].values.item() for name, signal in signals.items()}
+    assert values == pytest.approx(expected, abs=0.1)
 
 
 def test_a_price_may_be_negative_and_the_file_may_name_it(imported):
