@@ -29,6 +29,12 @@ _NUMBER = r"\d+(?:\.\d*)?"
 
 _JOB_STATUS = {1: "pending", 2: "running", 3: "killed", 4: "finished", 5: "killed", 6: "running", 7: "running"}
 """HTCondor's codes. 4 only says that the program has exited."""
+_CONDOR_REQUESTS = (
+    ("cpu", "Cpus", "cores"),
+    ("memory", "Memory", "mib"),
+    ("disk", "Disk", "kib"),
+    ("gpu", "Gpus", "gpus"),
+)
 _TRES_HINT = "sacctmgr show tres lists the IDs, and tres_ID+ID adds several"
 
 
@@ -65,16 +71,25 @@ class _SystemTable:
         """Parse a column, by default as numbers; NaN where that is not possible, or the table lacks it."""
         if not (keys := self.keys(name)):
             return np.full(len(self.table.rows), np.nan)
-        cells = translated(self.table.rows.text(keys[0]), parse or _number, pa.float64())
+        text = self.table.rows.text(keys[0]) if parse else self.table.rows.numeric_text(keys[0])
+        cells = translated(text, parse or _number, pa.float64())
         return np.asarray(cells.to_numpy(zero_copy_only=False))
+
+    def has(self, name: str, pattern: str) -> Array:
+        """Mark the cells of a column that contain a pattern."""
+        return matches(self.table.rows.text(next(iter(self.keys(name)), "")), pattern)
 
     def checked(self, name: str, parse: Callable[[str], float] | None = None) -> Array:
         """Parse a column like :meth:`values`, and raise InputError for a cell that cannot be read."""
         values = self.values(name, parse)
         for key in self.keys(name):
-            is_wrong = np.isnan(values) & matches(self.table.rows.text(key), "")
-            self.table.rows.refuse(is_wrong, key, "is not an amount")
+            self.table.rows.refuse(np.isnan(values) & self.has(name, ""), key, "is not an amount")
         return values
+
+    def drop(self, rows: Array, reason: str) -> None:
+        """Leave out some rows, unless the table has no others."""
+        if rows.any() and not rows.all():
+            self.table.rows = self.table.rows.without(rows, reason)
 
     def warn(self, name: str, rows: Array, text: str) -> None:
         """Warn about a column if the table has it, and any of the ``rows`` is concerned."""
@@ -103,9 +118,9 @@ def translate_system(table: InputTable) -> str | None:
 def _translate(view: _SystemTable, system: Mapping[str, Any]) -> None:
     table, chosen = view.table, set(map(column_key, view.table.columns.values()))
     for key in view.keys(*system.get("started", ()))[:1]:
-        has_started = matches(table.rows.text(key), "[1-9]")
-        if has_started.any() and not has_started.all():
-            table.rows = table.rows.without(~has_started, "jobs that never started")
+        view.drop(~matches(table.rows.text(key), "[1-9]"), "jobs that never started")
+    for name, (pattern, reason) in system.get("no_work", {}).items():
+        view.drop(view.has(name, pattern), reason)
     if "requests" in system:
         _REQUESTS[system["requests"]](view)
     for meaning, names in system["columns"].items():
@@ -169,7 +184,7 @@ def _pbs(view: _SystemTable) -> None:
     """Total the requests. PBS Pro states totals and chunks (``select``); Torque states them per node (``nodes``)."""
     asked = {name: f"Resource_List.{name}" for name in ("select", "nodes", "nodect", "ncpus", "procs", "mem", "pmem")}
     asked |= {name: f"Resource_List.{name}" for name in ("ngpus", "gpus", "gpu")}
-    asked |= {"slots": "total_execution_slots", "hosts": "unique_node_count"}
+    asked |= {"slots": "total_execution_slots", "hosts": "unique_node_count", "exec_host": "exec_host"}
 
     def number(name: str) -> Array:
         return view.checked(asked[name])
@@ -183,7 +198,17 @@ def _pbs(view: _SystemTable) -> None:
         if meaning != "pods" and meaning in view.table.columns and not is_chosen:
             view.table.totals.add(meaning)
 
-    nodes = _first(number("hosts"), chunks("nodect", None, 1), chunks("nodes", None, 1), chunks("select", None, 1))
+    # In PBS Pro, a pod is a chunk, and ``place`` says which chunks share a host. Torque has only the hosts that ran it.
+    is_packed, is_scattered = (view.has("Resource_List.place", rf"\b{word}\b") for word in ("pack", "scatter"))
+    is_pro = chunks("select", None, 1) > 0
+    hosts = _first(number("hosts"), view.values("exec_host", lambda cell: len(set(re.findall(r"([^+/]+)/", cell)))))
+    parts = _first(chunks("nodect", None, 1), chunks("nodes", None, 1), chunks("select", None, 1))
+    nodes = np.select([is_packed, is_pro], [1, parts], _first(hosts, parts))
+    may_share = is_pro & ~is_scattered & (nodes > 1)
+    if may_share.any() and "pods" not in view.table.columns:
+        view.derive("gang_min", [asked["select"]], np.nan_to_num(nodes, nan=1))
+        if "max_per_node" not in view.table.columns:
+            view.table.derive("max_per_node", view.keys("Resource_List.place", asked["select"]), 1.0 - may_share)
     # Torque adds procs to a request by node. It may also report a default of one node, or one CPU, beside either.
     on_nodes = chunks("nodes", "ppn", 1)
     by_node = np.fmax(_first(np.where(on_nodes > 1, on_nodes, 0) + number("procs"), on_nodes), number("ncpus"))
@@ -191,10 +216,10 @@ def _pbs(view: _SystemTable) -> None:
     memory = _first(
         view.checked(asked["mem"], _bytes), chunks("select", "mem"), view.checked(asked["pmem"], _bytes) * cpus
     )
-    derive("pods", "hosts nodect nodes select", np.nan_to_num(nodes, nan=1) if (nodes > 0).any() else nodes)
+    derive("pods", "hosts exec_host nodect nodes select", np.nan_to_num(nodes, nan=1) if (nodes > 0).any() else nodes)
     derive("cpu", "slots ncpus procs nodes select", cpus, "cores")
     for name in ("mem", "pmem") if "memory" not in view.table.columns else ():
-        in_words = view.values(asked[name], lambda cell: float(cell.lower().endswith("w"))) > 0
+        in_words = view.has(asked[name], "[wW]$")
         view.warn(asked[name], in_words, "a word is read as 8 bytes, as in OpenPBS; in Torque it has 4")
     if not any((view.values(asked[name]) > 0).any() for name in ("mem", "pmem")):  # bare numbers have lost their unit
         derive("memory", "mem pmem select", memory, "b")
@@ -205,11 +230,8 @@ def _pbs(view: _SystemTable) -> None:
 
 
 def _grid_engine(view: _SystemTable) -> None:
-    """Drop the parts of parallel jobs, and read the requests in ``category``, which hold for each slot."""
+    """Read the requests in ``category``, which hold for each slot."""
     table = view.table
-    for key in view.keys("pe_taskid"):
-        if (is_part := matches(table.rows.text(key), r"\d")).any() and not is_part.all():
-            table.rows = table.rows.without(is_part, "tasks of parallel jobs, whose slots are those of the job")
 
     def requested(names: str, parse: Callable[[str], float]) -> Array:
         pattern = re.compile(rf"\b(?:{names})=([^,\s]+)")
@@ -241,16 +263,18 @@ def _grid_engine(view: _SystemTable) -> None:
 
 
 def _htcondor(view: _SystemTable) -> None:
-    """Read requests that may be expressions, and the run time, which CompletionDate lacks for a removed job."""
-    for meaning, name, unit in (("memory", "Memory", "mib"), ("disk", "Disk", "kib"), ("gpu", "Gpus", "gpus")):
+    """Read requests that may be expressions, and the state and run time of each job."""
+    for meaning, name, unit in _CONDOR_REQUESTS:
         names = [f"Request{name}", f"{name}Provisioned"]
         asked, provisioned = map(view.values, names)
-        for key in view.keys(names[0]) if meaning not in view.table.columns else ():
-            if (np.isnan(asked) & np.isnan(provisioned) & matches(view.table.rows.text(key), "")).any():
-                view.table.rows.warn(
-                    key, "unread-requests", "expressions are not evaluated, so these jobs request none"
-                )
-        view.derive(meaning, names, np.where(np.isnan(asked), provisioned, asked), unit)
+        amounts = np.where(np.isnan(asked), provisioned, asked)
+        is_unread = np.isnan(amounts) & view.has(names[0], "")
+        if meaning == "cpu":
+            amounts[is_unread] = 1  # no slot has less
+        if meaning not in view.table.columns and is_unread.any():
+            text = f"expressions are not evaluated, so these jobs request {'one core' if meaning == 'cpu' else 'none'}"
+            view.table.rows.warn(view.keys(names[0])[0], "unread-requests", text)
+        view.derive(meaning, names, amounts, unit)
     if (view.values("MinHosts") > 1).any():  # a parallel job claims so many slots, each with its requests
         view.table.select("pods", *view.keys("MinHosts"))
     if "tenant" not in view.table.columns and not view.keys("AcctGroup"):
@@ -258,25 +282,41 @@ def _htcondor(view: _SystemTable) -> None:
             groups = translated(view.table.rows.text(key), lambda cell: cell.rpartition(".")[0] or None, pa.utf8())
             view.table.derive("tenant", [key], groups)
     status = view.values("JobStatus")
-    by_signal = view.values("ExitBySignal", lambda cell: float(cell.lower() in ("true", "1"))) > 0
+    by_signal = view.has("ExitBySignal", "(?i)^(true|1)$")
     has_failed = (status == 4) & (by_signal | (view.values("ExitCode") > 0))
     if "state" not in view.table.columns and not np.isnan(status).all():
         states = pa.array([_JOB_STATUS.get(code) for code in status.tolist()], pa.utf8())
         sources = view.keys("JobStatus", "ExitCode", "ExitBySignal")
         view.table.derive("state", sources, pc.if_else(has_failed, "failed", states))
+    if "run" not in view.table.columns:
+        _htcondor_run(view, is_running=np.isin(status, (2, 6, 7)))
+
+
+def _htcondor_run(view: _SystemTable, is_running: Array) -> None:
+    """Find the length of each job's last run. Without a completion, it is the least of what is known to include it."""
     start = view.values("JobCurrentStartDate")
-    removed = np.where(status == 3, view.values("EnteredCurrentStatus"), np.nan)
-    last_run = _first(view.values("CompletionDate"), removed) - start
-    if not (view.values("CompletionDate") - start >= 0).all():
-        names = ["CompletionDate", "EnteredCurrentStatus", "RemoteWallClockTime"]
-        run = np.where(last_run >= 0, last_run, _first(view.values(names[-1])))
-        if "run" not in view.table.columns:
-            is_summed = ~(last_run >= 0) & (run > 0) & ~(view.values("NumJobStarts") <= 1)
-            view.warn(
-                names[-1], is_summed, "sums all runs of a job, and is used where the last run's times are missing"
-            )
-        view.derive("run", names, run, "s")
-        view.table.consumed -= set(view.keys("CompletionDate"))
+    completed = view.values("CompletionDate") - start
+    if (completed >= 0).all():
+        return
+    names = [
+        "CompletionDate",
+        "LastRemoteWallClockTime",
+        "LastVacateTime",
+        "EnteredCurrentStatus",
+        "RemoteWallClockTime",
+    ]
+    last = view.values("LastRemoteWallClockTime")
+    vacated = _first(view.values("LastVacateTime") - start)
+    left = view.values("EnteredCurrentStatus") - start
+    left[np.isin(view.values("LastJobStatus"), (1, 5))] = np.nan  # it was idle or held, so its run had ended before
+    bounds = np.array([last, vacated, left])
+    bound = np.fmin.reduce(np.where((bounds >= 0) & ~is_running, bounds, np.nan))
+    total = _first(view.values("RemoteWallClockTime"))
+    run = np.where(completed >= 0, completed, np.fmin(bound, total))
+    is_summed = ~(completed >= 0) & (run == total) & (run != bound) & ~(view.values("NumJobStarts") <= 1)
+    view.warn(names[-1], is_summed, "sums all runs of a job, and is used where the last run's times are missing")
+    view.derive("run", names, run, "s")
+    view.table.consumed -= set(view.keys("CompletionDate"))
 
 
 def _lsf(view: _SystemTable) -> None:

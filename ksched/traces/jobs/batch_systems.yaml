@@ -5,6 +5,7 @@
 #   units       meaning: the unit of its bare numbers
 #   job         the columns that together identify a job
 #   started     the columns of which the first that exists is empty or 0 for a job that never ran
+#   no_work     column: the pattern of its cells in rows that take nothing of the cluster, and what these rows are
 #   states      a column of codes, and their states
 #   requests    a function of batch_systems.py that computes requests from other columns
 #   misleading  columns that are used above, but whose names suggest another meaning
@@ -18,6 +19,7 @@ Grid Engine:
   note: slots are a job's cores; cpu and mem are usage, and are not read
   job: [[job_number, jobnumber], [task_number, taskid]]
   started: [start_time]
+  no_work: {pe_taskid: ['\d', "tasks of parallel jobs, whose slots are those of the job"]}
   columns:
     submit: [submission_time, qsub_time]
     run: [ru_wallclock]
@@ -33,8 +35,8 @@ Grid Engine:
              iow, ru_utime, ru_stime, ru_maxrss, ru_ixrss, ru_ismrss, ru_idrss, ru_isrss, ru_minflt, ru_majflt, ru_nswap,
              ru_inblock, ru_oublock, ru_msgsnd, ru_msgrcv, ru_nsignals, ru_nvcsw, ru_nivcsw]
 
-# pbs_resources(7B) and pbs_job_attributes(7B) of OpenPBS, pbs_resources(7) of Torque, and accounting.c of both. A site
-# defines ngpus; set_chunk_sum in svr_jobfunc.c of OpenPBS sums every consumable over the chunks into Resource_List.
+# qsub(1B), pbs_resources(7B) and pbs_job_attributes(7B) of OpenPBS, pbs_resources(7) of Torque, and accounting.c of both.
+# A site defines ngpus; set_chunk_sum in svr_jobfunc.c of OpenPBS sums every consumable over the chunks into Resource_List.
 PBS or Torque:
   signs:
     - [qtime, etime]
@@ -56,8 +58,9 @@ PBS or Torque:
     user: [user, euser, owner]
     app: [jobname]
   requests: pbs
-  left_out: [priority, depend, resvname, resvID, exec_host, exec_vnode, session, alt_id, accounting_id, run_count,
-             eligible_time, Resource_List.place, Resource_List.vmem, Resource_List.mpiprocs, Resource_List.neednodes,
+  misleading: [exec_host, Resource_List.place]
+  left_out: [priority, depend, resvname, resvID, exec_vnode, session, alt_id, accounting_id, run_count,
+             eligible_time, Resource_List.vmem, Resource_List.mpiprocs, Resource_List.neednodes,
              resources_used.cput, resources_used.cpupercent, resources_used.mem, resources_used.ncpus, resources_used.vmem,
              walltime, mem, vmem, cput]
 
@@ -73,6 +76,7 @@ HTCondor:
   note: the run time is that of a job's last run
   job: [[ClusterId], [ProcId]]
   started: [JobCurrentStartDate, JobStartDate]
+  no_work: {JobUniverse: ['^(7|9|12)(\.0)?$', "jobs of the scheduler, local or grid universe, such as DAGMan, which take no slot"]}
   columns:
     submit: [QDate]
     start: [JobCurrentStartDate, JobStartDate]
@@ -82,9 +86,9 @@ HTCondor:
     tenant: [AcctGroup]
   units: {cpu: cores}
   requests: htcondor
-  misleading: [AccountingGroup]
+  misleading: [AccountingGroup, JobUniverse, RequestMemory, RequestDisk, RequestGpus]
   # JobPrio orders only the jobs of one user.
-  left_out: [JobPrio, Requirements, Rank, ConcurrencyLimits, DAGManJobId, JobUniverse, MaxHosts, LastRemoteHost, CpusUsage,
+  left_out: [JobPrio, Requirements, Rank, ConcurrencyLimits, DAGManJobId, MaxHosts, LastRemoteHost, CpusUsage,
              MemoryUsage, DiskUsage, ResidentSetSize, ImageSize, RemoteUserCpu, CumulativeSuspensionTime, Cpus, Memory, Disk,
              Gpus, Machine, Name]
 

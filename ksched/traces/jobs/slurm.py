@@ -33,7 +33,7 @@ from ksched.traces.table_reader.usual_columns import assign
 from ksched.traces.table_reader.vocabulary import JOB_COLUMNS, UNITS
 
 SACCT_HINT = (
-    "export with: sacct -a -X -P -S START -o "
+    "export with: sacct -a -D -X -P -S START -o "
     "JobID,User,Account,Partition,Submit,Eligible,Start,End,Elapsed,Timelimit,State,ReqTRES,AllocTRES"
 )
 SACCT_LEFT_OUT = (

@@ -338,11 +338,17 @@ def test_shares_of_gpus():
     [
         ({"CompletionDate": 130}, None, "finished"),
         ({"CompletionDate": 100}, None, "finished"),
-        ({"CompletionDate": 99}, "77", "finished"),
+        ({"CompletionDate": 99}, "45", "finished"),
         ({"JobStatus": 3}, "45", "killed"),
         ({"JobStatus": 3, "EnteredCurrentStatus": 100}, "0", "killed"),
         ({"JobStatus": 2}, "77", "running"),
-        ({"JobStatus": 5}, "77", "killed"),
+        ({"JobStatus": 5}, "45", "killed"),
+        ({"JobStatus": 3, "EnteredCurrentStatus": 9999}, "77", "killed"),
+        ({"JobStatus": 3, "LastJobStatus": 5, "RemoteWallClockTime": "76,5"}, "76.5", "killed"),
+        ({"JobStatus": 3, "LastVacateTime": 120}, "20", "killed"),
+        ({"JobStatus": 3, "LastVacateTime": 90}, "45", "killed"),
+        ({"JobStatus": 3, "LastRemoteWallClockTime": 0}, "0", "killed"),
+        ({"JobStatus": 2, "LastRemoteWallClockTime": 5}, "77", "running"),
     ],
 )
 def test_the_run_time_of_htcondor_is_that_of_the_last_run(fields, run, state):

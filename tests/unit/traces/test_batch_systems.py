@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import random
 import re
 
 import pytest
 
 from ksched.errors import InputError
 from ksched.traces import from_jobs
+from ksched.traces.jobs.slurm import SACCT_HINT
 from ksched.traces.schema import EndState
 
 T = 1_767_225_600
@@ -147,6 +149,83 @@ def test_htcondor_requests_hold_for_each_machine_of_a_parallel_job():
     jobs = [CONDOR | {"ProcId": number, "RequestCpus": 8, "MinHosts": hosts} for number, hosts in enumerate((2, 1))]
     trace = from_jobs(jobs)
     assert (totals(trace), warnings(trace)) == ([(2, 16, 2, 0, 60), (1, 8, 1, 0, 60)], [])
+
+
+def condor_life(rng, number):
+    """Draw a job that runs, is held and runs again. Return its ad and the length of its last run."""
+    ad = {"ClusterId": number, "ProcId": 0, "QDate": T, "RequestCpus": 1, "RemoteWallClockTime": 0, "CompletionDate": 0}
+    now = T
+    for start in range(rng.randint(1, 3)):
+        now += rng.choice([1, 86_400])
+        run = rng.randint(1, 900)
+        ad |= {"JobCurrentStartDate": now, "NumJobStarts": start + 1}
+        ad["RemoteWallClockTime"] += run
+        now += run
+    ending = rng.choice(["completed", "removed", "held"])
+    if ending == "completed":
+        return ad | {"JobStatus": 4, "CompletionDate": now, "EnteredCurrentStatus": now}, run
+    if ending == "removed":
+        return ad | {"JobStatus": 3, "EnteredCurrentStatus": now}, run
+    ad |= {"JobStatus": 3, "EnteredCurrentStatus": now + 604_800}
+    if ad["NumJobStarts"] > 1:
+        ad |= rng.choice([{"LastVacateTime": now}, {"LastRemoteWallClockTime": run}])
+    return ad, run
+
+
+def test_time_on_hold_in_htcondor_is_no_run_time():
+    rng = random.Random(1)
+    ads, runs = zip(*(condor_life(rng, number) for number in range(60)), strict=True)
+    trace = from_jobs(list(ads))
+    assert [job[-1] for job in totals(trace)] == list(runs)
+    assert "all runs" not in " ".join(warnings(trace))
+
+
+def test_only_universes_that_take_a_slot_are_work():
+    universes = (5, 7, 9, 10, 11, 12, 13)
+    trace = from_jobs([CONDOR | {"ProcId": one, "RequestCpus": 1, "JobUniverse": one} for one in universes])
+    assert trace.workloads["name"].to_pylist() == ["8-5", "8-10", "8-11", "8-13"]
+    assert list(trace.manifest.drops.values()) == [3]
+
+
+def test_a_request_may_be_an_expression_in_every_job():
+    trace = from_jobs([CONDOR | {"RequestCpus": 1, "RequestMemory": "ImageSize / 1024", "RequestDisk": "DiskUsage"}])
+    assert totals(trace) == [(1, 1, 0, 0, 60)]
+    assert "not evaluated" in " ".join(warnings(trace))
+
+
+def test_an_expression_for_cores_is_what_was_provisioned_or_one():
+    asked = [
+        {"RequestCpus": "2", "CpusProvisioned": 4},
+        {"RequestCpus": "x", "CpusProvisioned": 4},
+        {"RequestCpus": "x"},
+    ]
+    trace = from_jobs([CONDOR | {"ProcId": number} | own for number, own in enumerate(asked)])
+    assert [job[1] for job in totals(trace)] == [2, 4, 1]
+    assert "one core" in " ".join(warnings(trace))
+
+
+@pytest.mark.parametrize(
+    ("asked", "pods", "is_spread"),
+    [
+        ({"select": "4:ncpus=2", "place": "scatter:excl"}, 4, True),
+        ({"select": "4:ncpus=2", "place": "free"}, 4, False),
+        ({"select": "4:ncpus=2", "place": "vscatter"}, 4, False),
+        ({"select": "4:ncpus=2", "place": "group=rack"}, 4, False),
+        ({"select": "4:ncpus=2"}, 4, False),
+        ({"select": "4:ncpus=2", "place": "pack:shared"}, 1, False),
+        ({"nodes": "4:ppn=2"}, 2, True),
+    ],
+)
+def test_the_chunks_of_pbs_share_hosts_as_place_says(asked, pods, is_spread):
+    job = {"ctime": T, "qtime": T, "start": T, "end": T + 9, "exec_host": "a/0-1+a/2-3+b/0-1+b/2-3"}
+    trace = from_jobs([job | {f"Resource_List.{name}": value for name, value in (asked | {"nodect": 4}).items()}])
+    assert totals(trace) == [(pods, 8, 0, 0, 9)]
+    (workload,) = trace.workloads.to_pylist()
+    assert (workload["gang_min"] or 1, bool(workload["one_per_node"])) == (pods, is_spread)
+
+
+def test_the_advised_export_of_sacct_has_every_run_of_a_job():
+    assert "-D" in SACCT_HINT.split()
 
 
 def test_the_accounting_group_of_htcondor_ends_with_the_user():
