@@ -102,11 +102,13 @@ class RecordedChoices:
         """Those whose ``seq`` is in the window."""
 
     @classmethod
-    def read(cls, folder: Path) -> RecordedChoices:
-        """Open the table ``decisions`` of a run's folder. Raises InputError if it cannot be read."""
+    def read(cls, folder: Path, *, is_stored: bool = True) -> RecordedChoices:
+        """Open the table ``decisions`` of a run's folder, if it ``is_stored``. InputError if it cannot be read."""
         choices = cls(
             {name: [] for name in RecordedChoice._fields}, str(folder / "decisions.parquet"), _clock_offset(folder)
         )
+        if not is_stored:
+            return choices
 
         @lru_cache(maxsize=1)
         def group(index: int) -> pa.Table:
@@ -127,7 +129,7 @@ class RecordedChoices:
     @classmethod
     def of(cls, run: RecordedRun) -> RecordedChoices:
         """Open the decisions of a run, stored or recovered."""
-        choices = cls.read(run.folder)
+        choices = cls.read(run.folder, is_stored=run.recalled is None and not run.omits_decisions)
         if run.recalled is not None:
             table = run.recalled.select(["seq", *RecordedChoice._fields, *_MEASURES, "count"]).combine_chunks()
             choices._group = lambda index: table
