@@ -28,21 +28,6 @@ SUGGESTED_CELLS = 8
 TopicName = Literal[
     "waits", "fill", "placement", "preferences", "cost", "snapshot", "overload", "outages", "traffic", "other"
 ]
-RiskName = Literal[
-    "unserved_cpu",
-    "unserved_cpu_worst",
-    "memory_evictions",
-    "oom_kills",
-    "kills_worst",
-    "service_outage",
-    "service_outage_worst",
-    "service_degraded",
-    "service_degraded_worst",
-    "restarts_worst",
-    "stuck_pods_worst",
-    "unplaced_traffic",
-]
-"""The metrics that declare an allowance."""
 Replicates = Literal["periods", "separate_periods", "draws"]
 
 

@@ -13,11 +13,13 @@ import numpy.typing as npt
 from ksched.benchmark.suite import DEFAULT, Scenario, Suite
 from ksched.common.significance import SIGNIFICANT
 from ksched.report import statistics
-from ksched.report.analysis.eligibility import check_win
 from ksched.report.analysis.grid import Grid
+from ksched.report.analysis.judge import Gap, judge
+from ksched.report.analysis.limits import NO_LIMITS, Limits, Tolerance
 from ksched.report.analysis.means import Key, Values
-from ksched.report.analysis.rules import Violation
-from ksched.report.analysis.work import Work, WorkBySeed
+from ksched.report.analysis.measures import Measures, Record
+from ksched.report.analysis.primary import limits_of
+from ksched.report.analysis.rules import Conflict, Violation
 from ksched.report.data.results import Results, RunTables
 from ksched.report.metrics.registry import Metric, all_metrics
 
@@ -32,27 +34,34 @@ _FLOOR_S = 1.0
 
 @dataclass(frozen=True)
 class Measurements:
-    """One scenario's metric by policy and replicate and, if refusing work would improve it, the work done.
+    """One scenario's metric by policy and replicate and what the judge needs: the ``records`` by policy.
 
     If the replicates are windows of one replay, ``whole`` has each policy's value over all of it. ``tails`` has the
     measurements of further metrics, and ``nominal`` each replicate's lower bound, such as its mean JCT without waiting.
     """
 
     values: Mapping[str, Sequence[float]]
-    work: Mapping[str, WorkBySeed]
+    records: Mapping[str, Record]
     whole: Mapping[str, float] = field(default_factory=dict)
     tails: Mapping[str, Measurements] = field(default_factory=dict)
     nominal: Sequence[float] = ()
+    limits: Limits = NO_LIMITS
+
+    def _gap(self, policy: str, other: str) -> Gap | None:
+        own, theirs = (self.records.get(side) or Record({}) for side in (policy, other))
+        gap = judge(own, theirs, None, self.limits)
+        # The suite fixes the rules and the inputs, and a policy has to do without one that a scenario lacks.
+        return None if isinstance(gap, Conflict) else gap
 
     def did_less(self, policy: str, other: str) -> bool:
         """Return whether a policy completed less work than another, or broke a rule that the other kept."""
         if math.isnan(self.mean(policy)):  # nothing was served
             return True
-        return check_win(self.work.get(policy, {}), self.work.get(other, {})).bar is not None
+        return self._gap(policy, other) is not None
 
     def violation(self, policy: str, other: str = DEFAULT) -> Violation | None:
         """Return how a policy broke a rule that another kept, if it did."""
-        gap = check_win(self.work.get(policy, {}), self.work.get(other, {})).bar
+        gap = self._gap(policy, other)
         return gap if isinstance(gap, Violation) else None
 
     def mean(self, policy: str) -> float:
@@ -108,7 +117,10 @@ def measure(
     grid = Grid(results, {"policy": CANDIDATE if CANDIDATE in policies else policies[0]})
     objective = scenario.objective()
     tail_metrics = [all_metrics()[name] for name in tails]
-    measured = Values([objective, *tail_metrics])
+    limits = limits_of(results, all_metrics())
+    if not scenario.needs_equal_work:
+        limits = limits._replace(work=Tolerance(math.inf))
+    measured = Values([objective, *tail_metrics], limits)
     measured.add(grid, per_window=[objective])
     replicates = [(workload, seed) for workload in grid.workloads for seed, _ in grid.of(workload)]
 
@@ -121,17 +133,16 @@ def measure(
             for policy in policies
         }
 
-    work: dict[str, WorkBySeed] = {}
-    for policy, workloads in measured.work_by_policy().items():
-        work[policy] = {f"{name}/{seed}": done for name, seeds in workloads.items() for seed, done in seeds.items()}
-        if not scenario.needs_equal_work:  # only the rules count
-            work[policy] = {seed: Work(1, 1, rules=done.rules) for seed, done in work[policy].items()}
+    by_policy: dict[str, dict[str, Measures]] = {}
+    for (policy, workload), record in measured.records.by_cell.items():
+        by_policy.setdefault(policy, {}).update({f"{workload}/{seed}": run for seed, run in record.by_seed.items()})
+    records = {policy: Record(by_seed) for policy, by_seed in by_policy.items()}
     bounds = _bounds(grid, scenario.bound()) if with_bound else []
-    measurements = Measurements(values_of(objective.name, scenario.part), work, nominal=bounds)
+    measurements = Measurements(values_of(objective.name, scenario.part), records, nominal=bounds, limits=limits)
     if grid.continuous:
         means = {key.policy: mean for key, mean in measured.means().items()}
         return replace(measurements, whole=dict.fromkeys(policies, math.nan) | means)
-    by_tail = {tail.name: Measurements(values_of(tail.name), work) for tail in tail_metrics}
+    by_tail = {tail.name: Measurements(values_of(tail.name), records, limits=limits) for tail in tail_metrics}
     return replace(measurements, tails=by_tail)
 
 

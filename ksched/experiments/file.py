@@ -28,7 +28,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Literal, NamedTuple, TypeVar
 
-from pydantic import BaseModel, ConfigDict, Field, NonNegativeFloat, create_model
+from pydantic import BaseModel, ConfigDict, Field, create_model
 
 from ksched.common import limits
 from ksched.common.accounting.names import RULES
@@ -48,9 +48,9 @@ from ksched.common.power import EnergyOptions
 from ksched.common.result_directory.axes import check_axis, check_value, first_as_baseline
 from ksched.common.result_directory.layout import EXPORTS, RUN_COLUMNS, ResultDirectory
 from ksched.errors import InputError, nearest
+from ksched.experiments.limit_keys import Bounds, Tolerances
 from ksched.experiments.table_replicates import listed_tables, shared_name
 from ksched.experiments.tune_keys import TuneKeys
-from ksched.question import RiskName
 from ksched.runs.cluster_options import FEATURE_KEYS, ClusterOptions
 from ksched.runs.policies.names import WITH_PREFERENCES
 from ksched.runs.recording.probes import PROBES
@@ -190,11 +190,13 @@ class ExperimentKeys(Options):
     studies: list[str] = Field(
         [], description="the rules that a policy may break and still win: " + ", ".join(f"`{rule}`" for rule in RULES)
     )
-    risk_limits: dict[RiskName, NonNegativeFloat | None] | None = Field(
+    risk_limits: Tolerances | None = Field(
         None,
-        description="risk metric -> its tolerance: how far a policy may exceed the baseline and still win, in the "
-        "metric's unit; null lifts one limit; by default and with `{}`, the [usual "
-        "ones](../guides/usage.md#risk-has-a-limit)",
+        description="metric -> how much worse than the other policy a policy may be, and still win: `20%` of the other "
+        "value, or a number in the metric's unit; null lifts a [default limit](rules/eligibility.md#limits)",
+    )
+    limits: Bounds | None = Field(
+        None, description="metric -> the worst value with which a policy may win, or `baseline` for the baseline's"
     )
     prices: Prices = Field(
         {}, description="a price table, or the hourly price of a node by instance type or pool: `{general: 0.38}`"

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any, Literal, Self
+from typing import Annotated, Any, Self
 
-from pydantic import BeforeValidator, ConfigDict, Field, FiniteFloat, model_validator
+from pydantic import BeforeValidator, ConfigDict, Field, model_validator
 
 from ksched.common.options import Options
+from ksched.experiments.limit_keys import Bounds
 
 Value = bool | int | float | str
-Limits = dict[str, FiniteFloat | Literal["baseline"]]
 
 
 def _choices(given: Any) -> Any:
@@ -82,10 +82,9 @@ class TuneKeys(Options):
     goal: Annotated[list[str], BeforeValidator(_one)] = Field(
         description="the metric or metrics to optimise relative to the baseline, such as `pending_mean`", min_length=1
     )
-    limits: Limits = Field(
+    limits: Bounds = Field(
         {},
-        description="metric -> its worst acceptable value in the training runs, or `baseline` for the baseline's; "
-        "`{preferences_met: 90}` rejects a trial that meets fewer than 90% of the preferences",
+        description="like the experiment's `limits`, which also apply, but only in the training runs",
     )
     train: dict[str, Any] = Field(
         description="training seeds and traces, as under `axes`; the experiment's own are held out for evaluation",

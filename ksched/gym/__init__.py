@@ -44,6 +44,8 @@ def make(
     extra_observations: Iterable[str] | None = None,
     node_slots: int | None = None,
     signals: Any = None,
+    limits: Mapping[str, Any] | None = None,
+    risk_limits: Mapping[str, Any] | None = None,
 ) -> SchedulingEnv | JobSchedulingEnv:
     """Create a Gymnasium environment in which each episode is one run.
 
@@ -67,6 +69,8 @@ def make(
         extra_observations: Further parts of the state, such as "usage:cpu" or "run_times": see :class:`JobChooser`.
         node_slots: With jobs, the most nodes that the cluster will have (default: those of the trace).
         signals: For a workload, as in :func:`ksched.evaluate`.
+        limits: For a workload, the worst acceptable value of some metrics. An episode that breaks a limit is penalized.
+        risk_limits: For a workload, how much worse than under ``policy`` alone some metrics may be.
 
     Returns:
         A :class:`SchedulingEnv` for nodes, or a :class:`JobSchedulingEnv` for jobs.
@@ -98,7 +102,7 @@ def make(
     if action != "node":
         own["action"] = action
     keys = {"nodes": nodes, "policy": policy, "reward": reward, "replay": replay, "cluster": cluster, "data": data}
-    keys |= {"defaults": defaults, "signals": signals}
+    keys |= {"defaults": defaults, "signals": signals, "limits": limits, "risk_limits": risk_limits}
     env: Any = _gymnasium.make(ID if action == "node" else JOB_ID, source=source, only=tuple(only), **keys, **own)
     return env  # type: ignore[no-any-return]
 

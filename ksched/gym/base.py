@@ -23,6 +23,7 @@ from ksched.experiments.identity import canonical_json
 from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.study.facts import Purpose
 from ksched.experiments.study.loading import given_experiment
+from ksched.experiments.study.metrics import limits_of_plan
 from ksched.experiments.study.planner import Planner, run_in_scratch
 from ksched.framework import Decision
 from ksched.framework.decide.invoke import ignoring_division_by_zero
@@ -101,6 +102,7 @@ class Episodes:
             self.reward = reward_of(reward, plan)
         self.keys = dict(experiment.document.data)
         """Those of the experiment."""
+        self.limits = limits_of_plan(plan)
         self.imported = [record for imported in plan.imports.values() for record in imported.records]
         """The notes and warnings of the traces' import."""
         self.runs = [*{canonical_json([run.trace, run.config]): run for run in plan.selected}.values()]
@@ -258,7 +260,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
             self._setups[number] = setup = setup_of(self._with_agent(spec))
             setup.trace().kept_results = {}
         self._spec = replace(spec, plugin_hashes={})  # its plugins are loaded and cannot change
-        self._reference = Reference(self._spec, self._episodes.keys)
+        self._reference = Reference(self._spec, self._episodes.keys, self._episodes.limits)
         self._number = number
         return self._route.follow(lambda: self._observe(self._replay()))
 

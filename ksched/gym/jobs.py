@@ -152,6 +152,8 @@ class JobSchedulingEnv(EpisodeEnv[_JobRun]):
         extra_observations: Iterable[str] = (),
         node_slots: int | None = None,
         signals: Any = None,
+        limits: Mapping[str, Any] | None = None,
+        risk_limits: Mapping[str, Any] | None = None,
     ) -> None:
         if action not in _AGENTS:
             raise InputError(f'action={action!r}: expected "job" or "job-node"', where=CALLER)
@@ -159,6 +161,7 @@ class JobSchedulingEnv(EpisodeEnv[_JobRun]):
         if not (isinstance(window, int) and 1 <= window <= _MAX_WINDOW):
             raise InputError(f"window={window!r}: expected a number of jobs from 1 to {_MAX_WINDOW}", where=CALLER)
         keys = {"replay": replay, "cluster": cluster, "defaults": defaults, "signals": signals}
+        keys |= {"limits": limits, "risk_limits": risk_limits}
         episodes = Episodes(
             source,
             keys,

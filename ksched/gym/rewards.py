@@ -14,12 +14,14 @@ from ksched.experiments.study.metrics import experiment_metrics, require_values
 from ksched.framework import Decision
 from ksched.gym import levels
 from ksched.question import MEAN_JCT, MEAN_WAIT, NODES_IN_USE
-from ksched.report.analysis.eligibility import check_win
-from ksched.report.analysis.means import depends_on_period, search_values
+from ksched.report.analysis.judge import UPTIME_TOLERANCE, Gap, Shortfall, judge
+from ksched.report.analysis.limits import Limits, Tolerance
+from ksched.report.analysis.measures import Records
 from ksched.report.analysis.primary import NamedMetrics, find_name
+from ksched.report.analysis.rules import Conflict
 from ksched.report.analysis.unmeasured import Overall, charge, over_all_jobs
-from ksched.report.analysis.work import WorkMeter, did_all_work
-from ksched.report.data.counting import common_periods, is_measured, measured_alike
+from ksched.report.analysis.work import work_of
+from ksched.report.data.counting import measured_alike, state_periods, time_within
 from ksched.report.data.results import InMemoryRun, RunTables
 from ksched.report.metrics.needs import TIMED
 from ksched.report.metrics.registry import (
@@ -71,6 +73,7 @@ class Reference:
 
     spec: RunSpec
     experiment: Mapping[str, Any]
+    limits: Limits
 
     @cached_property
     def tables(self) -> RunTables:
@@ -102,16 +105,24 @@ class Episode:
         """Those of the same run without the agent."""
         return self.without_agent.tables
 
-    def did_less_work(self, *, only_services: bool = False) -> bool:
-        """Return whether a timed replay delivered less than the reference, which is simulated only if it may have."""
+    def gap(self, metric: Metric, is_ahead: Callable[[], bool]) -> Gap | None:
+        """Return what keeps the agent from winning against the reference in a metric.
+
+        The reference is simulated only if the agent may have done less work, or a limit may apply.
+        """
+        limits = self.without_agent.limits
+        rows = [row for row in limits.rows if row.restricts is None or metric.covers in row.restricts]
         ledger = self.simulation.recorder.ledger
-        if ledger is None or ledger.all_completed or did_all_work(self.tables.run, only_services=only_services):
-            return False
-        meter = WorkMeter()
-        meter.add("reference", self.reference)
-        meter.add("agent", self.tables)
-        other, own = meter.measure().values()
-        return own.has_less_uptime(other) if only_services else check_win({"": own}, {"": other}).bar is not None
+        if ledger is None:  # without times, the work is what the agent's reward measures
+            limits = limits._replace(work=Tolerance(math.inf))
+        if not rows and (ledger is None or ledger.all_completed):
+            return None
+        records = Records()
+        records.add("", "reference", "", self.reference, limits)
+        records.add("", "agent", "", self.tables, limits)
+        gap = judge(records.of("agent", ""), records.of("reference", ""), metric if is_ahead() else None, limits)
+        # Both runs have the same plugins, so an input that these lack favours neither.
+        return None if isinstance(gap, Conflict) else gap
 
 
 class Reward:
@@ -154,11 +165,17 @@ class Waiting(Reward):
         return -step.waited_s / step.pods
 
     def at_end(self, episode: Episode) -> float:
-        """Penalize less work. At a horizon only lost uptime counts: jobs could still run, and have paid for waiting."""
-        if not episode.did_less_work(only_services=episode.is_truncated):
-            return 0.0
-        replicas = episode.reference.replicas
-        return _penalized(episode.earned, -float(replicas["wait_s"].sum()) / len(replicas)) - episode.earned
+        """Penalize a gap. At a horizon, jobs that are not done could still run, and have paid for waiting."""
+
+        def reference() -> float:
+            replicas = episode.reference.replicas
+            return -float(replicas["wait_s"].sum()) / len(replicas)
+
+        gap = episode.gap(shipped_metrics()[MEAN_WAIT], lambda: episode.earned > reference())
+        if episode.is_truncated and isinstance(gap, Shortfall):
+            own, other = (work_of(tables.replay).uptime for tables in (episode.tables, episode.reference))
+            gap = gap if own < other * (1 - UPTIME_TOLERANCE) else None
+        return 0.0 if gap is None else _penalized(episode.earned, reference()) - episode.earned
 
 
 @dataclass(frozen=True)
@@ -180,23 +197,21 @@ class OfResults(Reward):
         return not is_shipped(self.metric)
 
     def at_end(self, episode: Episode) -> float:
-        """The value over the finished run, with a penalty for less work and a charge for unmeasured jobs."""
-        if not episode.did_less_work():
-            return self._own(episode) - abs(self._charge(episode))
+        """The value over the finished run, with a penalty for a gap and a charge for unmeasured jobs."""
+        if not self._has_gap(episode):
+            return self._signed(episode.tables) - abs(self._charge(episode))
         reference = self._signed(episode.reference)
         try:
-            return _penalized(self._own(episode), reference)
+            return _penalized(self._signed(episode.tables), reference)
         except InputError:  # no job ran
             return _penalized(reference, reference)
 
-    def _own(self, episode: Episode) -> float:
-        """Return the agent's signed value, which is that of a search if it depends on when the reference ends."""
-        value = self._signed(episode.tables)
-        if not depends_on_period([self.metric], episode.tables.run):
-            return value
-        values = search_values([self.metric], episode.tables.run, episode.reference.run)
-        value = values[self.metric.name, self.part]
-        return -value if self.metric.better == "lower" else value
+    def _has_gap(self, episode: Episode) -> bool:
+        def is_ahead() -> bool:
+            own, other = (self.metric(run).get(self.part, math.nan) for run in (episode.tables, episode.reference))
+            return own < other if self.metric.better == "lower" else own > other
+
+        return episode.gap(self.metric, is_ahead) is not None
 
     def _charge(self, episode: Episode) -> float:
         def overall(run: RunTables) -> Overall | None:
@@ -234,24 +249,25 @@ class Stepwise(OfResults):
         raise NotImplementedError
 
     def at_end(self, episode: Episode) -> float:
-        """Settle what no step has covered, such as a penalty, gangs, or the time until a slower reference ends."""
+        """Settle what no step has covered, such as a penalty or gangs."""
         if episode.is_truncated and not self._can_settle(episode):
             return 0.0
         return super().at_end(episode) - episode.earned
 
     def _can_settle(self, episode: Episode) -> bool:
         """Return whether the metric has a value, for which the horizon may have come too early."""
-        judged = episode.reference if episode.did_less_work() else episode.tables
+        judged = episode.reference if self._has_gap(episode) else episode.tables
         return not math.isnan(self.metric(judged).get(self.part, math.nan))
 
 
 class _TimeAverage(Stepwise):
     def accrued(self, level: levels.Level, step: Step, reference: Reference) -> float:
-        """Weigh the level by its share of the reference's measured time, so that no agent gains by taking longer."""
-        run = reference.tables.run
-        period_us = sum(end - begin for begin, end in common_periods(run))
+        """Weigh the level by its share of the metric's period, which the reference has too."""
+        periods = state_periods(reference.tables)
+        period_us = sum(end - begin for begin, end in periods)
         times_ns, areas_ns = level.take()
-        measured_us = float(areas_ns[is_measured(run, times_ns // 1000)].sum()) / 1000
+        is_measured = time_within(periods, times_ns // 1000, times_ns // 1000 + 1) > 0
+        measured_us = float(areas_ns[is_measured].sum()) / 1000
         return -measured_us / max(period_us, 1)
 
 

@@ -1,4 +1,4 @@
-"""Simulate a candidate in memory, and compare the work that it did with the baseline's."""
+"""Simulate a candidate in memory, and judge it against the baseline."""
 
 from __future__ import annotations
 
@@ -24,34 +24,25 @@ from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.inline import Inputs
 from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.study.defaults.suitability import Obstacles
-from ksched.experiments.study.metrics import require_values
+from ksched.experiments.study.metrics import limits_of_plan, require_values
 from ksched.experiments.study.policy_traits import policy_traits
 from ksched.experiments.workloads import Workloads
 from ksched.framework.configure import registry
 from ksched.framework.configure.global_generators import seed_generators
 from ksched.objective.outcome import BASELINE, CALLER, Candidate, Outcome, Problem
 from ksched.question import FEW_WAITING, MEAN_JCT, MEAN_WAIT
-from ksched.report.analysis.eligibility import Eligibility
 from ksched.report.analysis.grid import Grid
-from ksched.report.analysis.limits import Limit, first_breach, require_measured
+from ksched.report.analysis.judge import describe
 from ksched.report.analysis.means import Key, Values
 from ksched.report.analysis.primary import NamedMetrics, find_name, is_reference, resolve_metrics
-from ksched.report.analysis.risks import has_limits
-from ksched.report.analysis.rules import (
-    INPUT_ADVICE,
-    combined,
-    difference_in_rules,
-    has_rule_tables,
-    lacked_inputs,
-    rules_of,
-)
-from ksched.report.analysis.work import Gap, Shortfall, did_all_work, rules_by_seed
+from ksched.report.analysis.rules import INPUT_ADVICE, lacked_inputs
+from ksched.report.answer.validity import search_warnings
 from ksched.report.data.counting import measured_alike
 from ksched.report.data.missed_faults import with_missed_faults
+from ksched.report.data.opening import chosen_keys
 from ksched.report.data.queueing import backlog_share, has_changed_jobs
 from ksched.report.data.results import InMemoryRun, Results, Run, RunTables
 from ksched.report.metrics.registry import all_metrics
-from ksched.report.page.validity import search_warnings
 from ksched.runs.policies.names import split_names
 from ksched.runs.run_spec import RunOutput
 from ksched.runs.simulation import simulate
@@ -90,7 +81,7 @@ class Judge:
     def _load_metrics(self) -> None:
         problem = self._problem
         functions = pickle.loads(problem.functions)
-        texts = (problem.metric, *problem.metrics, *problem.limits)
+        texts = (problem.metric, *problem.metrics)
         if functions or problem.keys.get("metrics") or any(map(is_reference, texts)):
             listed = problem.keys.get("metrics", ())
             known, names = resolve_metrics(listed, texts, functions, folder=problem.folder, where=lambda key: CALLER)
@@ -98,34 +89,35 @@ class Judge:
             known, names = self._installed_metrics(), texts
         self._names = [find_name(text, known, where=CALLER) for text in names]
         self._metric = known[self._names[0][0]]
-        limited = self._names[len(texts) - len(problem.limits) :]
-        worst_values = zip(limited, problem.limits.values(), strict=True)
-        self._limits = [Limit(known[name], part, worst) for (name, part), worst in worst_values]
+        self._limits = limits_of_plan(self._default_plan, functions)
         self._counts_run_times = problem.has_default_metric and self._metric.name == MEAN_WAIT
         measured = [name for name, _ in self._names] + ([MEAN_JCT] if self._counts_run_times else [])
-        self._metrics = [known[name] for name in dict.fromkeys(measured)]
+        metrics = {name: known[name] for name in measured}
+        for limit in self._limits.stated:
+            if limit.bound is not None:
+                metrics.setdefault(limit.metric.name, limit.metric)
+                self._names.append((limit.metric.name, limit.part))
+        self._metrics = list(metrics.values())
 
     def measure_baseline(self) -> tuple[bytes, list[str], list[str]]:
         """Return the baseline's pickled values and work, the notes of the workloads' import, and its warnings."""
         self._load_metrics()
         plan = self._plan(self._inputs.experiment(self._problem.keys, CALLER))
-        self._values = Values(self._metrics, BASELINE, [self._metric.name] if self._problem.has_default_metric else [])
+        self._values = Values(self._metrics, self._limits)
         goal = ".".join(filter(None, self._names[0]))
         require_values(plan, NamedMetrics({self._metric.name: self._metric}, (goal,)), CALLER)
         grid = self._measured(plan, BASELINE)
         self._values.add(grid, per_window=[self._metric])
         self._check_metric()
-        require_measured(self._values, BASELINE, self._limits, CALLER)
-        work = self._values.work_by_policy()[BASELINE]
+        self._values.require_bounded_values(BASELINE, CALLER)
+        runs = [run for record in self._values.records.by_cell.values() for run in record.by_seed.values()]
         notes = [note for one in plan.imports.values() for note in one.notes]
-        if self._metric.better == "lower" and any(one.cut_off for seeds in work.values() for one in seeds.values()):
+        if self._metric.better == "lower" and any(run.work.cut_off for run in runs):
             notes.append(
                 f"the horizon cuts off running jobs. If {self._metric.name} covers only the jobs that ended, "
                 "completing more can make it worse; remove the horizon, or maximize completed_jobs"
             )
-        rules = {name: rules_by_seed(seeds) for name, seeds in work.items()}
-        has_rules = any(map(has_rule_tables, _runs_of(grid)))
-        return pickle.dumps((self._values.with_metrics([]), rules, has_rules)), notes, list(self._warnings)
+        return pickle.dumps(self._values.with_metrics([])), notes, list(self._warnings)
 
     def _check_metric(self) -> None:
         name, part = self._names[0]
@@ -185,10 +177,9 @@ class Judge:
                 records.append([*output.records, *_unserved_jobs(output)])
                 runs += [InMemoryRun.of(planned.spec, output, cell) for cell in cells]
         keys = plan.experiment.document.data
-        finished = measured_alike(replace(run, experiment=keys) for run in runs)
-        results = Results(
-            Path(), plan=plan.to_json(), experiment=keys, finished=finished, failed=(), planned=0, stale=0
-        )
+        stored = plan.to_json()
+        finished = measured_alike(replace(run, experiment=keys, _chosen_keys=chosen_keys(stored)) for run in runs)
+        results = Results(Path(), plan=stored, experiment=keys, finished=finished, failed=(), planned=0, stale=0)
         self._warnings |= dict.fromkeys(search_warnings(results, records))
         return results
 
@@ -202,20 +193,16 @@ class Judge:
             self._warnings[f"{problem}: to count it, pass metric='job_wait_mean'"] = None
 
     def judge(self, candidate: Candidate, folder: Path, baseline: bytes) -> Outcome:
-        """Measure a candidate, using ``folder`` for its files. Raise InputError if it fails or does less work."""
+        """Measure a candidate, using ``folder`` for its files. Raise InputError if it fails or may not win."""
         seed_generators(0)  # for what a candidate draws when it is loaded
         self._load_metrics()
-        stored, self._rules, has_rules = pickle.loads(baseline)
         grid = self._measured_candidate(_unpack(candidate, folder))
         self._warn_of_backlog(_runs_of(grid))
-        needs_work = has_rules or any(map(_may_be_barred, _runs_of(grid)))
-        measured: Values = stored.with_metrics(self._metrics)
-        measured.add(grid, per_window=[self._metric], work=needs_work)
-        work = measured.work_by_policy() if needs_work else {}
-        checks = measured.eligibility(_CANDIDATE, BASELINE, self._metric, self._names[0][1], work)
-        self._require_eligible(grid, checks)
-        if breach := first_breach(measured, _CANDIDATE, BASELINE, self._limits):
-            raise InputError(f"the candidate's {breach}")
+        measured: Values = pickle.loads(baseline).with_metrics(self._metrics, self._limits)
+        measured.add(grid, per_window=[self._metric])
+        for workload, gap in measured.gaps(_CANDIDATE, BASELINE, self._metric, self._names[0][1]).items():
+            where = workload if len(grid.workloads) > 1 else None
+            raise InputError(describe(gap, "the candidate", "the baseline"), where=where)
         if not measured.differences(_CANDIDATE, BASELINE, *self._names[0]):
             raise InputError(f"{self._problem.metric} is not defined on the same replicates as under the baseline")
         values = {
@@ -233,43 +220,6 @@ class Judge:
         if self._counts_run_times and any(has_changed_jobs(RunTables(run).replay) for run in _runs_of(grid)):
             value += _added_run_time(measured)
         return Outcome(value + fmean(charges.values()), None, metrics, values, tuple(self._warnings))
-
-    def _require_eligible(self, grid: Grid, checks: dict[str, Eligibility]) -> None:
-        """Raise InputError if the candidate may not win against the baseline on some workload."""
-
-        def refusal(workload: str, gap: Gap, hint: str) -> InputError:
-            return InputError(
-                f"the candidate {gap.against('the baseline')}: {gap}",
-                where=workload if len(grid.workloads) > 1 else None,
-                hint=hint if isinstance(gap, Shortfall) else None,
-            )
-
-        for workload, check in checks.items():
-            if check.gap:
-                hint = "it must complete the jobs that the baseline completes; do not reject or hold a job for ever"
-                raise refusal(workload, check.gap, hint)
-        self._require_equal_rules(grid)
-        for workload, check in checks.items():
-            if check.idling:
-                hint = f"an idle cluster would win {self._metric.name}; do not hold back jobs that fit"
-                raise refusal(workload, check.idling, hint)
-
-    def _require_equal_rules(self, grid: Grid) -> None:
-        """Raise InputError if the candidate had other rules than the baseline, even if its work was not measured."""
-        for workload, other in self._rules.items():
-            if not other.victims and other.splits_gpu_shares is not False and other.handover_s is None:
-                continue
-            own = combined(rules_of(RunTables(run).replay) for run in _runs_of(grid, [workload]))
-            where = workload if len(grid.workloads) > 1 else None
-            note = difference_in_rules(own._replace(lacked=frozenset()), other._replace(lacked=frozenset()))
-            if note:
-                raise InputError(f"the candidate and the baseline {note}", where=where)
-            if own.splits_gpu_shares and other.splits_gpu_shares is False:
-                raise InputError(
-                    "the candidate can spread a share of a GPU over devices, and the baseline cannot",
-                    where=where,
-                    hint="add the plugin GpuShare to the candidate",
-                )
 
 
 def _added_run_time(measured: Values) -> float:
@@ -292,13 +242,9 @@ def _unserved_jobs(output: RunOutput) -> Iterator[WarningRecord]:
             yield WarningRecord(kind, f"{count:,} of {len(jobs):,} jobs {fate}; ksched.evaluate gives the reasons")
 
 
-def _may_be_barred(run: Run) -> bool:
-    return has_rule_tables(run) or has_limits(run) or not did_all_work(run)
-
-
-def _runs_of(grid: Grid, workloads: Iterable[str] = ()) -> list[Run]:
-    """List the runs on some workloads or on all; the windows of a replay are one."""
-    groups = (group for workload in workloads or grid.workloads for group in grid.replays(workload, windows=False))
+def _runs_of(grid: Grid) -> list[Run]:
+    """List the runs on all workloads; the windows of a replay are one."""
+    groups = (group for workload in grid.workloads for group in grid.replays(workload, windows=False))
     return [run for group in groups for runs in group.values() for run in runs.values()]
 
 

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, Literal, Self
 
 import cloudpickle
-from pydantic import TypeAdapter, ValidationError
+from pydantic import ValidationError
 
 from ksched.common.documents import merge
 from ksched.common.limits import parse_time_limit
@@ -28,7 +28,6 @@ from ksched.experiments.file import SEED, Experiment, plain_keys, with_own_repli
 from ksched.experiments.inline import Inputs
 from ksched.experiments.study.metrics import experiment_metrics, goal_of
 from ksched.experiments.study.planner import Planner, to_stderr
-from ksched.experiments.tune_keys import Limits
 from ksched.experiments.workloads import TraceFragment
 from ksched.objective.outcome import BASELINE, CALLER, Candidate, Outcome, Problem
 from ksched.objective.workers import Workers
@@ -49,7 +48,7 @@ class Objective:
     """A function from a candidate policy to an :class:`~ksched.objective.Outcome`.
 
     A candidate is a policy as :func:`ksched.evaluate` takes it, a Python file, or source text. It runs in a process of
-    its own. One that fails, exceeds a limit, breaks a rule or does less work than the baseline gets the worst value and
+    its own. One that fails, breaks a rule or a limit, or does less work than the baseline gets the worst value and
     an error text. This is not a security sandbox: a candidate has your rights.
 
     Args:
@@ -60,6 +59,7 @@ class Objective:
         metrics: Further metrics for ``outcome.metrics``: names, references or functions.
         limits: The worst acceptable value of some metrics, by name: a number, or "baseline" for the baseline's.
             ``{"preferences_met": 90}`` makes it an error to meet fewer than 90% of the preferences.
+            The default limits of a comparison apply too, and ``risk_limits`` changes them.
         baseline: The policy whose work and quotas a candidate must match. By default, it is that of a comparison.
         holdout: The number of last seeds that only :attr:`held_out` uses.
         time_limit: The wall-clock time for all runs of a candidate.
@@ -108,8 +108,9 @@ class Objective:
         time_limit_s, memory = parse_time_limit(time_limit, CALLER), _memory_limit(memory_limit)
         given = [*([] if metric is None else [metric]), *([metrics] if isinstance(metrics, str) else metrics)]
         texts, functions = _named(given)
-        limits = _checked_limits(limits)
         keys = {"name": "objective", **keys}
+        if limits is not None:
+            keys["limits"] = limits
         if "rivals" in keys:
             raise InputError("an objective has no 'rivals'", where=CALLER, hint="call it with each of them")
         is_automatic = metric is None and not keys.get("primary")
@@ -123,8 +124,7 @@ class Objective:
             texts.insert(0, primary_metric(planner, CALLER, "metric="))
         experiment_metrics(experiment, functions, texts, CALLER)
         better = goal_of(experiment, texts[0], functions, CALLER).better
-        for text in limits:
-            goal_of(experiment, text, functions, CALLER)
+        planner.check_limits()
         seeds = tuple(experiment.axis_values[SEED])
         if not isinstance(holdout, int) or not 0 <= holdout < len(seeds):
             raise InputError(
@@ -148,7 +148,6 @@ class Objective:
                 memory_limit=memory,
                 isolate=isolate,
                 has_default_metric=is_automatic,
-                limits=limits,
                 baseline=planner.study and planner.study.baseline,
                 obstacles=planner.study and planner.study.obstacles,
                 choices=planner.experiment.choices,
@@ -284,14 +283,6 @@ def _of_baseline(planner: Planner, *, holds_out: bool) -> Experiment:
     if holds_out and axes.get(SEED) == [RECORDED_SEED]:  # only replicates can be held out
         del axes[SEED]
     return Inputs().experiment(resolved | {"axes": axes}, CALLER)
-
-
-def _checked_limits(limits: object) -> Limits:
-    try:
-        return TypeAdapter(Limits).validate_python(limits or {})
-    except ValidationError:
-        problem = f"limits={limits!r}: expected a number or 'baseline' for each metric"
-        raise InputError(problem, where=CALLER, hint='write limits={"preferences_met": 90}') from None
 
 
 def _memory_limit(limit: str | int) -> int:

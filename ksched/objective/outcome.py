@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from ksched.experiments.file import Choice
@@ -55,7 +55,6 @@ class Problem:
     memory_limit: int
     isolate: bool
     has_default_metric: bool = False
-    limits: Mapping[str, float | Literal["baseline"]] = field(default_factory=dict)
     baseline: Baseline | None = None
     """Completes each candidate, unless the defaults are fixed."""
     obstacles: Obstacles | None = None

@@ -2,8 +2,7 @@
 
 ``foresight`` is "exact" if it read the true run times, and "derived" if it read estimates that were made from them.
 ``reads_filled_estimates`` says that it read time limits, of which some were filled in.
-``unscored`` lists the default scores that it lacks although the input has preferences for them. ``has_own_score`` says
-that a user's score may stand in their place.
+``unscored`` lists the default scores that it lacks although the input has preferences for them.
 ``running_pods`` counts the pods that had a node when the trace began, and ``observed_us`` is the length of a history.
 ``critical_path_us`` is the least length of a trace with dependencies.
 """
@@ -44,17 +43,14 @@ def disclosures_of(setup: Setup, run_times_read: Collection[str], preferred_scor
         disclosures["critical_path_us"] = int(earliest_ends_us(setup.trace()).max())
 
     unscored = set()
-    has_own_score = False
     for profile in setup.scheduler.profiles:
         plugins = [entry.plugin for entry in profile.points["score"]]
         if profile.points["place"]:  # it replaces all scores
             plugins = [entry.plugin for entry in profile.points["place"]]
         inherited = {base.__name__ for plugin in plugins for base in plugin.cls.__mro__ if is_shipped(base)}
         unscored |= set(preferred_scores) - inherited
-        has_own_score |= not all(is_shipped(plugin.cls) for plugin in plugins)
     if unscored:
         disclosures["unscored"] = sorted(unscored)
-        disclosures["has_own_score"] = has_own_score
     return disclosures
 
 

@@ -204,7 +204,6 @@ def _complete(
     records += tuple(of_kind("private-change", changes, Rank.NOTE))
     warned = {record.subject for record in output.records if is_about_plugin(record)}
     facts = {
-        "reads_preferences": any(kind == "preference" for kind, _ in simulation.unknown_names),
         "inputs_read": inputs,
         "was_outranked": was_outranked,
         "own_plugins": watch.deciding_points(),

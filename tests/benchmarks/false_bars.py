@@ -14,7 +14,9 @@ import numpy as np
 
 import ksched
 from ksched.report import RunTables
-from ksched.report.analysis.risks import RiskLimits, exceeded_harm, exceeded_risk
+from ksched.report.analysis.judge import breaches
+from ksched.report.analysis.limits import risk_limits_of
+from ksched.report.analysis.measures import Record, measure
 
 DRAWS = 8
 COMPARISONS = 400
@@ -36,21 +38,17 @@ def main(workload, coins=3):
     keys = {"replay": {"expand": "pods", "decisions": "none"}, "replicates": {"draws": DRAWS}}
     by_draw = {}
     for run in ksched.evaluate(policies, workload, defaults="fixed", jobs=1, progress=False, **keys).results.finished:
-        by_draw.setdefault(run.seed, []).append(RunTables(run))
-    pairs = [[compared(*pair) for pair in permutations(runs, 2)] for runs in by_draw.values()]
+        limits = risk_limits_of(run)
+        by_draw.setdefault(run.seed, []).append(measure(RunTables(run), limits))
+    pairs = [list(permutations(runs, 2)) for runs in by_draw.values()]
     rng = np.random.default_rng(0)
     bars = Counter()
     for _ in range(COMPARISONS):
-        risks, harms = zip(*(own[rng.integers(len(own))] for own in pairs), strict=True)
-        bar = exceeded_risk(risks) or exceeded_harm(harms)
+        sides = zip(*(own[rng.integers(len(own))] for own in pairs), strict=True)
+        own, other = (Record({str(draw): run for draw, run in enumerate(side)}) for side in sides)
+        bar = next(breaches(own, other, None, limits), None)
         bars[bar.metric if bar else "none"] += 1
-    differing = np.mean([sum(bool(harm.loss) for harm in harms) for own in pairs for _, harms in own])
-    print(f"{workload}: bars in {COMPARISONS} comparisons: {dict(bars)}; {differing:.0f} values differ in a pair")
-
-
-def compared(baseline, other):
-    limits = RiskLimits(baseline)
-    return limits.risks(other), limits.harms(other)
+    print(f"{workload}: bars in {COMPARISONS} comparisons: {dict(bars)}")
 
 
 if __name__ == "__main__":

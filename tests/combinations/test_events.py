@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 import ksched
-from ksched.report.page.validity import warnings
+from ksched.report.answer.validity import warnings
 
 from .features import draw_scenario
 from .runner import event_budget

@@ -8,8 +8,6 @@ import pytest
 import ksched
 from ksched.errors import InputError
 from ksched.report.analysis.causes import SPLIT
-from ksched.report.answer.leaders import gaps_beside
-from ksched.report.answer.record import MetricColumn
 from ksched.report.page.sections.explanation import explanation
 from tests.unit.report.answers import bounds_of
 
@@ -78,7 +76,7 @@ def test_parts_sum_to_the_difference_and_bounds_hold(seed, tmp_path):
                 assert not (values[run.run_id, name] < bound - 1e-6).any(), (name, scenario.features)
     for metric, bound in bounds_of(comparison, workload).items():
         below = [policy for policy in comparison.policies if comparison.mean(policy, workload, metric) < bound - 1e-6]
-        assert all(gaps_beside(comparison, policy, workload, MetricColumn(metric, "", "")) for policy in below)
+        assert all(comparison.shortfalls(policy, workload, metric=metric) for policy in below)
         assert not below or metric.startswith("nodes_in_use")
     assert "nan" not in " ".join(explanation(comparison))
     answer = comparison.answer

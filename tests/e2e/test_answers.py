@@ -11,9 +11,9 @@ from ksched.errors import InputError
 from ksched.experiments import load_experiment, make_plan, run_plan
 from ksched.experiments.study.flags import TraceStudy
 from ksched.experiments.sweep import reserved_for
+from ksched.report.answer import validity
 from ksched.report.answer.sentences import headline
 from ksched.report.export.latex import main_table
-from ksched.report.page import validity
 from ksched.report.page.summary_table import summary_table
 from tests.e2e.recordings import Recording
 from tests.unit.report.invented import invented

@@ -1,15 +1,12 @@
 """Policies that save nodes by what they risk, and the entry points that have to stop them."""
 
 import io
-from typing import get_args
 
 import numpy as np
 import pytest
 from rich.console import Console
 
 import ksched
-from ksched.question import RiskName
-from ksched.report.analysis.risks import Risk, risk_metrics
 from ksched.report.page.screen import one_screen
 from ksched.traces import write_trace
 from tests.unit.features.usage.traces import Replica, trace_of
@@ -48,10 +45,6 @@ class KeepsPending:
 def answer_on(policy, *further, **keys):
     result = ksched.evaluate({"mine": policy}, trace_of(*services(), *further, nodes=6), **KEYS | keys)
     return ksched.compare(result.results).answer
-
-
-def test_the_key_knows_every_risk():
-    assert set(get_args(RiskName)) == set(risk_metrics())
 
 
 @pytest.mark.parametrize(
@@ -144,7 +137,7 @@ def test_a_barred_answer_is_short_and_names_its_victim_once():
 def test_keys_change_and_lift_limits():
     assert not answer_on(RequestsNothing, risk_limits={"unserved_cpu": 51, "unserved_cpu_worst": None}).bars
     (bar,) = answer_on(RequestsNothing, risk_limits={"unserved_cpu": 49}).bars
-    assert bar.gap == Risk("unserved_cpu", pytest.approx(50, abs=0.1), 49)
+    assert (bar.gap.metric, bar.gap.value, bar.gap.limit) == ("unserved_cpu", pytest.approx(50, abs=0.1), 49)
 
 
 def test_a_sweep_names_the_best_safe_ratio(cli, tmp_path, monkeypatch):

@@ -34,6 +34,17 @@ def migrated_facts(facts: dict[str, Any]) -> dict[str, Any]:
     return facts | {"config": config | {"cluster": cluster}, TRACE_CLOCK: is_timed}
 
 
+# -- experiment.yaml --------------------------------------------------------------------------------------------
+
+
+def migrated_experiment(keys: dict[str, Any]) -> dict[str, Any]:
+    """Rename the metrics that an experiment names. Totals to a run's own end had names of their own up to 0.17."""
+    if not isinstance(keys.get("primary"), list):
+        return keys
+    totals = {f"{name}_to_own_end": name for name in ("energy", "energy_price", "carbon")}
+    return keys | {"primary": [totals.get(str(name), name) for name in keys["primary"]]}
+
+
 # -- tables -----------------------------------------------------------------------------------------------------
 
 _UNKNOWN_THEN = {
@@ -217,6 +228,15 @@ def _keep_unfit_jobs(config: dict[str, Any]) -> None:
         config["replay"]["unfit_jobs"] = "wait"
 
 
+def _restore_kueue(config: dict[str, Any]) -> None:
+    """Kueue waited for pods without a limit, and had no default priority class."""
+    for profile in config["policy"].get("profiles", ()):
+        for plugin in profile.get("pluginConfig", ()):
+            if plugin["name"] == "Kueue":
+                plugin["args"].setdefault("waitForPodsReady", None)
+                plugin["args"].setdefault("workloadPriorityClassDefaulting", False)
+
+
 _CONFIG_MIGRATIONS = (
     ((0, 3), _move_job_policies),
     ((0, 11), _fix_scalers_order),
@@ -224,5 +244,6 @@ _CONFIG_MIGRATIONS = (
     ((0, 13), _restore_controllers),
     ((0, 15), _unset_overhead),
     ((0, 17), _keep_unfit_jobs),
+    ((0, 18), _restore_kueue),
 )
 """Each applies to the runs of the releases before its own."""

@@ -128,8 +128,9 @@ class Evaluation:
         import pandas as pd
 
         from ksched.report.analysis.grid import Grid, baseline_of
+        from ksched.report.analysis.limits import Limits
         from ksched.report.analysis.means import Key, Values
-        from ksched.report.analysis.primary import metrics_of
+        from ksched.report.analysis.primary import limits_of, metrics_of
 
         if metrics is None:
             metrics = self._default_metrics()
@@ -137,7 +138,8 @@ class Evaluation:
         known, names = metrics_of(self._results, self._metrics, texts, where="summary")
         keys = [(name, part) for name, _, part in (text.partition(".") for text in names)]
         grid = Grid(self._results, baseline_of(self._results, None))
-        values = Values({name: known[name] for name, _ in keys}.values())
+        limits = Limits(work=limits_of(self._results, known).work)
+        values = Values({name: known[name] for name, _ in keys}.values(), limits)
         values.add(grid)
         rows = pd.DataFrame([(*key, mean) for key, mean in values.means().items()], columns=[*Key._fields, "mean"])
         rows["column"] = (rows["metric"] + "." + rows["part"]).str.removesuffix(".")
@@ -146,11 +148,11 @@ class Evaluation:
             columns |= dict.fromkeys(rows["column"][(rows["metric"] == name) & ((rows["part"] == part) | (not part))])
         index = ["workload", "policy"] if len(grid.workloads) > 1 else ["policy"]
         table = rows.pivot_table("mean", index, "column", sort=False)[list(columns)].rename_axis(columns=None)
-        for workload, policy, other, behind in values.shortfalls():
+        for (policy, workload), (other, gap) in values.gaps_in_work(grid.policies).items():
             label, place = ((workload, policy), f" on {workload}") if len(index) > 1 else (policy, "")
             table.attrs.setdefault("less_work", []).append(label)
             if self._results.finished[0].pending_time_meaningful:
-                text = f"{policy} {behind.against(other)}{place} ({behind}), so its times are not comparable"
+                text = f"{gap.fault(policy, other)}{place} ({gap.evidence}), so its times are not comparable"
                 warnings.warn(text, LessWorkWarning, stacklevel=2)
         return table
 

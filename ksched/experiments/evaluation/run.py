@@ -28,9 +28,7 @@ from ksched.experiments.sweep import warn_of_private_changes
 from ksched.framework.configure.plugin_modules import check_no_plugin_import, unload_files
 from ksched.framework.configure.private_copy import is_isolating, without_isolation
 from ksched.report.analysis.primary import NamedMetrics
-from ksched.report.data.windows import PERIOD
-from ksched.report.metrics.registry import Function, Metric, is_shipped, metric_of
-from ksched.report.page.validity import (
+from ksched.report.answer.validity import (
     NEEDS_DAYS,
     NEEDS_DRAWS,
     USUAL_TESTS,
@@ -38,6 +36,8 @@ from ksched.report.page.validity import (
     unreachable,
     untested_by_periods,
 )
+from ksched.report.data.windows import PERIOD
+from ksched.report.metrics.registry import Function, Metric, is_shipped, metric_of
 from ksched.runs.policies import names_of
 from ksched.runs.policies.names import WITH_PREFERENCES
 

@@ -45,6 +45,7 @@ def conduct(
         before_runs: Gets the settled plan.
         **options: Those of :func:`run_plan`.
     """
+    planner.check_limits()
     only = tuple(only)
     if not only and in_batches is None:
         options["outlook"] = planner.outlook

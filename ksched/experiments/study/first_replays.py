@@ -18,10 +18,13 @@ from ksched.experiments.study.defaults import Study
 from ksched.experiments.study.defaults.panel import PACKING
 from ksched.experiments.study.facts import Fact, Moves, RecordMatch, Stops, Waits
 from ksched.question import FEW_WAITING
-from ksched.report.analysis.diagnosis import count_suspensions, workload_profile
+from ksched.report.analysis.diagnosis import suspensions, workload_profile
 from ksched.report.analysis.grid import Grid, baseline_of
+from ksched.report.analysis.judge import harmed_services
+from ksched.report.analysis.limits import risk_limits_of
+from ksched.report.analysis.measures import Record, measure
 from ksched.report.analysis.periods import period_waits
-from ksched.report.analysis.risks import RiskLimits, mean_harms, overload_of, risks_of
+from ksched.report.analysis.risks import overload_of, risks_of
 from ksched.report.answer.service_sentences import harm_text, no_loss
 from ksched.report.data.billing import batch_end_us
 from ksched.report.data.counting import planned_end_us
@@ -156,8 +159,8 @@ class FirstReplays:
 
     def _stops(self) -> Stops:
         replays = self._replays({"policy": self._study.studied, **self._every_table()})
-        suspensions = sum(count_suspensions(replay.run) for replay in replays)
-        return Stops(suspensions, sum(_own_moves(replay)[0] for replay in replays))
+        suspended = sum(len(suspensions(replay.run)) for replay in replays)
+        return Stops(suspended, sum(_own_moves(replay)[0] for replay in replays))
 
     def _changes_run_times(self) -> bool:
         policies = (self._study.baseline.label, *self._study.studied)
@@ -239,8 +242,9 @@ def describe_values(replays: list[RunTables], metric: Metric, part: str) -> str:
 
 def describe_first_saving(replays: list[RunTables], metric: Metric, part: str) -> str:
     """Give each policy's value, and the service that loses most. The first replay is the baseline's."""
-    limits = RiskLimits(replays[0])
-    harms = [harm for replay in replays[1:] for harm in mean_harms([limits.harms(replay)]) if harm.is_notable]
+    limits = risk_limits_of(replays[0].run)
+    baseline, *others = (Record({"": measure(replay, limits)}) for replay in replays)
+    harms = [harm for own in others for harm in harmed_services(own, baseline, limits) if harm.is_notable]
     risks = [risks_of(replay) for replay in replays[1:]]
     highest = {name: max((one.get(name, 0.0) for one in risks), default=0.0) for name in risks_of(replays[0])}
     risk = no_loss(highest, "the baseline", has_rollout=True)

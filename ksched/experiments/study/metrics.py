@@ -13,7 +13,8 @@ from ksched.experiments.plan import Plan
 from ksched.experiments.study.policy_traits import preference_scores
 from ksched.objects import allocatable_amounts, node_devices
 from ksched.objects.resources import EPHEMERAL_STORAGE
-from ksched.report.analysis.primary import NamedMetrics, resolve_metrics
+from ksched.report.analysis.limits import TOLERANCES, TRAINING_BOUNDS, Limits, limit_table
+from ksched.report.analysis.primary import NamedMetrics, limited_references, resolve_metrics
 from ksched.report.metrics.needs import Content, Need, Setting, needs_of_part
 from ksched.report.metrics.registry import Function, Metric, is_shipped
 from ksched.runs.run_spec import RunSpec
@@ -34,7 +35,7 @@ def experiment_metrics(
     """Load an experiment's metrics and ``more``. Resolve its primary ones, or those ``named`` at ``where``."""
     written = experiment.document
     return resolve_metrics(
-        written.data.get("metrics", ()),
+        [*written.data.get("metrics", ()), *limited_references(written.data)],
         written.data.get("primary", ()) if named is None else named,
         more,
         folder=experiment.folder,
@@ -53,6 +54,31 @@ def goal_of(experiment: Experiment, text: str, more: Iterable[Metric | Function]
             hint='define it with @ksched.report.metric(..., better="lower") or "higher"',
         )
     return goal
+
+
+def limits_of_plan(plan: Plan, more: Iterable[Metric | Function] = (), *, is_training: bool = False) -> Limits:
+    """Build the table of limits, without the rows that no run of a plan can have a value in.
+
+    Raises:
+        InputError: The metric of a stated limit is unknown, has no direction, or cannot have a value.
+    """
+    experiment = plan.experiment
+    more = list(more)
+    keys = dict(experiment.document.data)
+    if is_training and experiment.tune is not None:
+        keys[TRAINING_BOUNDS] = experiment.tune.limits
+
+    def resolve(text: str, key: str) -> tuple[Metric, str]:
+        where = experiment.document.where((*key.split("."), text))
+        metric = goal_of(experiment, text, more, where)
+        named = experiment_metrics(experiment, more, [text], where)
+        # One file of tolerances may serve workloads with different risks.
+        if key != TOLERANCES or (metric.allowance is None and keys[key][text] is not None):
+            require_values(plan, named, where)
+        return metric, named.names[0].partition(".")[2]
+
+    limits = limit_table(keys, experiment_metrics(experiment, more, ()).known, resolve)
+    return limits._replace(rows=tuple(row for row in limits.rows if not _unmet_need(plan, row.metric, row.part)))
 
 
 def require_values(plan: Plan, metrics: NamedMetrics, where: str) -> None:

@@ -214,6 +214,14 @@ class Planner:
             sweep = run(plan)
         return sweep
 
+    def check_limits(self) -> None:
+        """Raise InputError if a limit that the user stated cannot be checked."""
+        keys = self.experiment.document.data
+        if keys.get("limits") or keys.get("risk_limits"):
+            from ksched.experiments.study.metrics import limits_of_plan
+
+            limits_of_plan(self._plan(self.experiment), self._metrics)
+
     def named_metrics(self) -> NamedMetrics:
         """Return the known metrics, and the primary ones."""
         from ksched.experiments.study.metrics import experiment_metrics

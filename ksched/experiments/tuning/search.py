@@ -19,9 +19,9 @@ import optuna
 from optuna.distributions import BaseDistribution, CategoricalDistribution, FloatDistribution, IntDistribution
 
 from ksched.experiments.tune_keys import SearchedArgument, TuneKeys
-from ksched.report.analysis.eligibility import check_win
-from ksched.report.analysis.rules import Violation
-from ksched.report.analysis.work import WorkBySeed
+from ksched.report.analysis.judge import Breach, Gap, Shortfall, judge
+from ksched.report.analysis.limits import NO_LIMITS, Limits
+from ksched.report.analysis.measures import Record
 from ksched.report.metrics.registry import Metric
 
 _DIGITS = 4
@@ -32,26 +32,25 @@ _DIGITS = 4
 class Trial:
     """Values that were tried, and per goal the mean difference to the baseline; NaN where there was no result.
 
-    ``work`` is what its runs did, by workload; ``less_work`` says that this is less than the baseline did, or
-    that they broke a rule. ``violation`` then says how. ``breach`` describes a limit that it exceeds.
+    ``records`` are the measures of its runs, by workload. With a ``gap`` to the baseline, it must not be chosen.
     """
 
     number: int
     values: dict[str, Any]
     differences: tuple[float, ...]
-    less_work: bool = False
-    work: Mapping[str, WorkBySeed] = field(default_factory=dict, repr=False)
-    violation: Violation | None = None
-    breach: str = ""
+    records: Mapping[str, Record] = field(default_factory=dict, repr=False)
+    gap: Gap | None = None
 
     @property
-    def is_rejected(self) -> bool:
-        """Whether it must not be chosen, however good its goals."""
-        return self.less_work or bool(self.breach)
+    def less_work(self) -> bool:
+        """Whether it did less work than the baseline, or broke a rule."""
+        return self.gap is not None and not isinstance(self.gap, Breach)
 
-    def is_barred_by(self, rival: Trial) -> bool:
-        """Return whether it may not win against another trial on some workload."""
-        return any(check_win(done, rival.work.get(workload, {})).bar for workload, done in self.work.items())
+    def did_less_than(self, rival: Trial, limits: Limits) -> bool:
+        """Return whether it did less work than another trial on some workload."""
+        workloads = self.records.keys() & rival.records.keys()
+        gaps = (judge(self.records[name], rival.records[name], None, limits) for name in workloads)
+        return any(isinstance(gap, Shortfall) for gap in gaps)
 
 
 Evaluate = Callable[[Sequence[tuple[int, dict[str, Any]]]], Sequence[Trial]]
@@ -61,7 +60,8 @@ Evaluate = Callable[[Sequence[tuple[int, dict[str, Any]]]], Sequence[Trial]]
 class Search:
     """Trials for the ``goals``; iterate over it to make them, a batch at a time."""
 
-    def __init__(self, keys: TuneKeys, goals: Sequence[Metric], trials: int) -> None:
+    def __init__(self, keys: TuneKeys, goals: Sequence[Metric], trials: int, limits: Limits = NO_LIMITS) -> None:
+        self._limits = Limits(work=limits.work)
         self._keys = keys
         self._goals = goals
         self._number = trials
@@ -84,7 +84,7 @@ class Search:
             batch = evaluate([(one.number, given) for one, given in zip(asked, values, strict=True)])
             with _quietly():
                 for one, trial in zip(asked, batch, strict=True):
-                    if trial.is_rejected:  # the sampler avoids the region of pruned trials, but ignores failed ones
+                    if trial.gap:  # the sampler avoids the region of pruned trials, but ignores failed ones
                         self._study.tell(one, state=optuna.trial.TrialState.PRUNED)
                     elif any(map(math.isnan, trial.differences)):
                         self._study.tell(one, state=optuna.trial.TrialState.FAIL)
@@ -99,7 +99,7 @@ class Search:
         Rejected trials are left out, and so are those that did less than another trial,
         unless that leaves none.
         """
-        valid = [one for one in self.trials if not one.is_rejected and not any(map(math.isnan, one.differences))]
+        valid = [one for one in self.trials if not one.gap and not any(map(math.isnan, one.differences))]
         valid.sort(key=self._losses)
         return self._front(valid, rivals=valid) or self._front(valid, rivals=())
 
@@ -107,7 +107,7 @@ class Search:
         front: list[Trial] = []
         for trial in ranked:
             beaten = any(all(map(operator.le, self._losses(one), self._losses(trial))) for one in front)
-            if not beaten and not any(trial.is_barred_by(rival) for rival in rivals):
+            if not beaten and not any(trial.did_less_than(rival, self._limits) for rival in rivals):
                 front.append(trial)
         return sorted(front, key=lambda trial: trial.number)
 

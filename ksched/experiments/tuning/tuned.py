@@ -25,7 +25,7 @@ from ksched.experiments.runner import run_all
 from ksched.experiments.store import ResultStore, update_dataset
 from ksched.experiments.study.facts import Message, Purpose
 from ksched.experiments.study.loading import given_experiment
-from ksched.experiments.study.metrics import experiment_metrics, goal_of, require_values
+from ksched.experiments.study.metrics import experiment_metrics, goal_of, limits_of_plan, require_values
 from ksched.experiments.study.planner import Planner, run_in_scratch
 from ksched.experiments.study.running import run_plan
 from ksched.experiments.sweep import Sweep, create_store, default_output
@@ -33,19 +33,16 @@ from ksched.experiments.tune_keys import TuneKeys
 from ksched.experiments.tuning.candidates import check_train, searched_policy, with_candidates
 from ksched.experiments.tuning.overlap import arriving_jobs, share_jobs
 from ksched.report.analysis.comparison import compare_for_report
-from ksched.report.analysis.eligibility import Eligibility, first_bar
 from ksched.report.analysis.grid import Grid
-from ksched.report.analysis.limits import Limit, first_breach, require_measured
+from ksched.report.analysis.judge import Breach, describe
 from ksched.report.analysis.means import Values
 from ksched.report.analysis.primary import Key
-from ksched.report.analysis.risks import Risk
-from ksched.report.analysis.rules import Violation
 from ksched.report.answer.sentences import mismatch
+from ksched.report.answer.validity import search_warnings
 from ksched.report.data.opening import open_results
 from ksched.report.data.windows import PERIOD
 from ksched.report.metrics.registry import Metric
 from ksched.report.page.record_check import record_sentences
-from ksched.report.page.validity import search_warnings
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import simulate
 from ksched.traces.replicates import build_trace
@@ -201,16 +198,17 @@ class _Tuning:
             raise InputError("Dask workers cannot enforce a time limit", where=where, hint="use ksched.Objective")
         check_train(experiment)
         self.metrics, self.goals = _goals(experiment, self.keys)
-        self.limits = _limits(experiment, self.keys)
         self._messages: list[Message] = []
         self._defaults = experiment.defaults
         self._planner = Planner(experiment, data=data, notify=self._messages.append)
         self.policy = searched_policy(self._planner.experiment)
         self._planner.settle(partial(run_in_scratch, jobs=jobs))
         self.experiment = self._planner.experiment
-        self.remarks = self._check()
+        first = {name: argument.first for name, argument in self.keys.arguments.items()}
+        self.remarks = self._check(first)
+        self.limits = limits_of_plan(self._training_plan({"first": first}), is_training=True)
 
-    def _check(self) -> tuple[str, ...]:
+    def _check(self, first: dict[str, Any]) -> tuple[str, ...]:
         """Plan with extreme values in the file as it is written, so that InputError names the line of a mistake."""
         for values in _extremes(self.keys):
             axes = {
@@ -220,14 +218,10 @@ class _Tuning:
                 for name, axis in self.experiment.axes.items()
             }
             evaluation_plan = make_plan(replace(self.experiment, axes=axes), data=self.data)
-        first = {name: argument.first for name, argument in self.keys.arguments.items()}
         training = self._training_plan({"first": first})
         for goal in self.goals:
             named = experiment_metrics(self.experiment, named=[_goal_name(goal)])
             require_values(training, named, self.experiment.document.where(("tune", "goal")))
-        for limit in self.limits:
-            named = experiment_metrics(self.experiment, named=[limit.name])
-            require_values(training, named, self.experiment.document.where(("tune", "limits")))
         where = self.experiment.document.where(("tune", "train"))
         if _samples(training) & _samples(evaluation_plan):
             raise InputError(
@@ -255,7 +249,7 @@ class _Tuning:
                 "optuna is not installed", where="ksched tune", hint="pip install 'ksched[tune]'"
             ) from error
         metrics = [self.metrics[name] for name, _ in self.goals]
-        search = Search(self.keys, metrics, self.number)
+        search = Search(self.keys, metrics, self.number, self.limits)
         with make_executor(self.executor, self.jobs, self.time_limit_s) as executor:
             for _ in search.run(lambda asked: self._evaluate(asked, executor)):
                 leading = next(iter(search.best()), None)
@@ -263,19 +257,7 @@ class _Tuning:
                 progress(Progress(len(search.trials), self.number, leading, goal, baseline))
         table = self._finish(search.trials)
         best = search.best()
-        rejected = sum(trial.less_work for trial in search.trials)
-        less_work = f"{rejected} of {self.number} trials did less work than {self.experiment.baseline['policy']}"
-        if violation := next((trial.violation for trial in search.trials if trial.violation), None):
-            less_work += f" or broke a rule ({violation})"
-        if rejected and not best:
-            raise InputError(
-                f"no trial can be chosen: {less_work}",
-                where=str(self.directory),
-                hint=f"search values that run every job; ksched report {quoted(self.directory)} shows what is undone",
-            )
-        if rejected:
-            self.remarks += (f"{less_work} and were rejected",)
-        self.remarks += self._breaches(search.trials, has_best=bool(best))
+        self.remarks += self._rejections(search.trials, has_best=bool(best))
         if not best:
             problem = f"none of the {self.number} trials had a result for {', '.join(self.keys.goal)}"
             if failed := open_results(self.directory).failed:
@@ -299,18 +281,24 @@ class _Tuning:
         policies = {name: held_out.document.data["axes"]["policy"][name] for name in names}
         return Tuned(tuple(trial.values for trial in best), policies, table, sweep, self.directory, self.remarks)
 
-    def _breaches(self, trials: Sequence[Trial], *, has_best: bool) -> tuple[str, ...]:
-        """Count the trials beyond a limit; raise InputError if none is left."""
-        beyond = [trial for trial in trials if trial.breach]
-        if not beyond:
+    def _rejections(self, trials: Sequence[Trial], *, has_best: bool) -> tuple[str, ...]:
+        """Count the trials that may not win, and give the most common reason. Raise InputError if none is left."""
+        baseline = self.experiment.baseline["policy"]
+        by_advice: dict[str, list[str]] = {}
+        for trial in trials:
+            if trial.gap is not None:
+                reason = describe(trial.gap, _name(trial.number), baseline)
+                by_advice.setdefault(trial.gap.advice, []).append(reason)
+        if not by_advice:
             return ()
-        counted = f"{len(beyond)} of {self.number} trials broke a limit"
+        counted = f"{sum(map(len, by_advice.values()))} of {self.number} trials were rejected"
+        example = max(by_advice.values(), key=len)[0]
         if has_best:
-            return (f"{counted} and were rejected",)
+            return (f"{counted}; for example, {example}",)
         raise InputError(
-            f"no trial can be chosen: {counted}; in the first, {beyond[0].breach}",
-            where=self.experiment.document.where(("tune", "limits")),
-            hint=f"relax the limit, or search other values; {self.directory / TRIALS} lists them",
+            f"no trial can be chosen: {counted}; for example, {example}",
+            where=self.experiment.document.where(("tune",)),
+            hint=f"change that key, or search other values; {self.directory / TRIALS} lists the trials",
         )
 
     # -- trials ---------------------------------------------------------------------------------------------
@@ -334,26 +322,18 @@ class _Tuning:
         results = open_results(self.directory)
         baseline = self.experiment.baseline["policy"]
         metrics = {name: self.metrics[name] for name, _ in self.goals}
-        metrics |= {limit.metric.name: limit.metric for limit in self.limits}
-        measured = Values(metrics.values(), baseline)
+        metrics |= {limit.metric.name: limit.metric for limit in self.limits.stated}
+        measured = Values(metrics.values(), self.limits)
         measured.add(Grid(results, {"policy": baseline}))
-        require_measured(measured, baseline, self.limits, self.experiment.document.where(("tune", "limits")))
-        work, found = measured.work_by_policy(), []
+        measured.require_bounded_values(baseline, self.experiment.document.where(("tune", "limits")))
+        goals = [(self.metrics[goal], part) for goal, part in self.goals]
+        found = []
         for number, values in asked:
             name = _name(number)
-            differences = tuple(
-                measured.credited(name, baseline, self.metrics[goal], part) for goal, part in self.goals
-            )
-            checks: list[Eligibility] = []
-            for goal, part in self.goals:
-                checks += measured.eligibility(name, baseline, self.metrics[goal], part, work).values()
-            gap = first_bar(checks)
-            violation = gap if isinstance(gap, Violation) else None
-            breach = first_breach(measured, name, baseline, self.limits)
-            if isinstance(gap, Risk):
-                breach = breach or str(gap)
-                gap = None
-            found.append(Trial(number, values, differences, gap is not None, work[name], violation, breach))
+            differences = tuple(measured.credited(name, baseline, *goal) for goal in goals)
+            gaps = (gap for goal in goals for gap in measured.gaps(name, baseline, *goal).values())
+            records = {place: record for (policy, place), record in measured.records.by_cell.items() if policy == name}
+            found.append(Trial(number, values, differences, records, next(gaps, None)))
         return found
 
     def _finish(self, trials: Sequence[Trial]) -> pd.DataFrame:
@@ -375,8 +355,8 @@ class _Tuning:
                 for trial in trials
             ]
         )
-        if self.limits:
-            table["broken_limit"] = [trial.breach for trial in trials]
+        if self.limits.stated or any(isinstance(trial.gap, Breach) for trial in trials):
+            table["broken_limit"] = list(map(_broken_limit, trials))
         OwnFiles(store.root, "trials", _unlisted_trials).replace({TRIALS: table.to_csv(index=False).encode()})
         return table
 
@@ -391,14 +371,10 @@ def _goals(experiment: Experiment, keys: TuneKeys) -> tuple[dict[str, Metric], l
     return known, [(name, part) for name, _, part in (text.partition(".") for text in names)]
 
 
-def _limits(experiment: Experiment, keys: TuneKeys) -> list[Limit]:
-    """Resolve the limits; raise InputError for a metric that is unknown or has no direction."""
-    limits = []
-    for text, worst in keys.limits.items():
-        where = experiment.document.where(("tune", "limits", text))
-        (name,) = experiment_metrics(experiment, named=[text], where=where).names
-        limits.append(Limit(goal_of(experiment, text, (), where), name.partition(".")[2], worst))
-    return limits
+def _broken_limit(trial: Trial) -> str:
+    if not isinstance(trial.gap, Breach):
+        return ""
+    return f"{trial.gap.key}: {trial.gap.evidence}"
 
 
 def _extremes(keys: TuneKeys) -> list[dict[str, Any]]:

@@ -12,12 +12,11 @@ from ksched.common.accounting import states
 from ksched.common.nouns import count, first_of
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.column_arrays import columns_of
-from ksched.report.data.counting import common_periods, longest_run, time_within
+from ksched.report.data.counting import state_periods, time_within
 from ksched.report.data.occupancy import measured_us
-from ksched.report.data.power import stays_on
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.needs import NODE_GROUPS
-from ksched.report.metrics.registry import as_time_average, metric
+from ksched.report.metrics.registry import metric
 from ksched.report.page.tables import Section, metric_table
 from ksched.units import US_PER_HOUR
 
@@ -83,7 +82,6 @@ def node_hours(run: RunTables) -> float:
     return _total(run, priced=False)
 
 
-@as_time_average
 @metric(
     "nodes_mean",
     title="Nodes, mean",
@@ -95,16 +93,13 @@ def node_hours(run: RunTables) -> float:
     needs=(_CHANGING_NODES,),
 )
 def nodes_mean(run: RunTables) -> float:
-    """Time-averaged number of the nodes that node-hours count, until the slowest policy has finished. After its own
-    end, a run keeps the nodes that no autoscaler could remove."""
+    """Time-averaged number of the nodes that node-hours count, over the time of `nodes_in_use_mean`."""
     costs = _counted_nodes(run)
-    periods = common_periods(run.run)
+    periods = state_periods(run)
     duration_us = sum(end - begin for begin, end in periods)
     if costs is None or not duration_us:
         return math.nan
     is_kept = costs["t_to_us"] >= run.run.t_end_us
-    if longest_run(run.run).t_end_us > run.run.t_end_us:
-        is_kept &= costs["node"].isin(run.nodes["node"][stays_on(run.replay)])
     released = costs["t_to_us"].mask(is_kept, periods[-1][1])
     return float(time_within(periods, costs["t_from_us"], released).sum()) / duration_us
 

@@ -23,9 +23,7 @@ from ksched.features.right_sizing.withholding import (
     withhold_largest,
     withhold_overloads,
 )
-from ksched.report.analysis.eligibility import check_win
-from ksched.report.analysis.risks import Risk
-from ksched.report.analysis.work import Gap, exceeded_limit
+from ksched.report.analysis.judge import Gap
 from ksched.report.data.opening import further_runs
 from ksched.report.data.results import Results, Run, RunTables
 
@@ -110,7 +108,7 @@ def _review_in_rounds(advice: list[Advice], replays: _Replays) -> Review:
         trial = replays.on_all_seeds(str(number), patches)
         if withhold_overloads(cleared, trial) or hold_back_outages(cleared, trial):
             continue
-        if _withhold_for(check_win(trial.work, trial.baseline_work).bar, cleared, trial):
+        if _withhold_for(trial.gap(), cleared, trial):
             continue
 
         # What a release has saved already is no saving of its patch.
@@ -128,7 +126,7 @@ def _screen(advice: Sequence[Advice], trials: Sequence[Trial]) -> bool:
         return True
     # The early part is cut off, so only its risks can be compared, and not its work.
     _, *early = trials
-    return any(_withhold_for(exceeded_limit(trial.work), advice, trial) for trial in early)
+    return any(_withhold_for(next(trial.breaches(), None), advice, trial) for trial in early)
 
 
 def _hold_back_failed_rollouts(advice: Sequence[Advice], replay: Run) -> bool:
@@ -150,8 +148,7 @@ def _withhold_for(gap: Gap | None, advice: Sequence[Advice], trial: Trial) -> bo
     if gap is None:
         return False
     if not hold_back_outages(advice, trial):
-        evidence = gap.evidence if isinstance(gap, Risk) else gap
-        withhold_largest(advice, trial, f"their replay {gap.fault} ({evidence})")
+        withhold_largest(advice, trial, f"{gap.fault('their replay', 'the baseline')} ({gap.evidence})")
     return True
 
 

@@ -7,7 +7,7 @@ cuts on its nodes are, and failing those the largest changes in the cluster.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 import numpy as np
@@ -16,8 +16,10 @@ import pandas as pd
 from ksched.features.right_sizing.objections import Effect, Objection
 from ksched.features.right_sizing.stored_advice import UNITS, Advice
 from ksched.objects.resources import CPU, MEMORY
-from ksched.report.analysis.risks import Harm, Risk, exceeded_risk
-from ksched.report.analysis.work import Work, WorkMeter, exceeded_limit, harmed_services
+from ksched.report.analysis.judge import Breach, Gap, breaches, harmed_services, judge
+from ksched.report.analysis.limits import Limits, risk_limits_of
+from ksched.report.analysis.measures import Record, Records
+from ksched.report.analysis.risks import Harm
 from ksched.report.answer.service_sentences import harm_text
 from ksched.report.data.occupancy import mean_capacity, measured_us
 from ksched.report.data.results import RunTables
@@ -42,21 +44,31 @@ class Trial(NamedTuple):
     when: str
     runs: Sequence[RunTables]
     baselines: Sequence[RunTables]
-    work: dict[str, Work]
-    baseline_work: dict[str, Work]
+    record: Record
+    baseline_record: Record
+    limits: Limits
 
     @classmethod
     def measure(cls, when: str, runs: Sequence[RunTables], baselines: Sequence[RunTables]) -> Trial:
         """Measure the work and the risks of each seed."""
-        trial = cls(when, runs, baselines, {}, {})
+        limits = risk_limits_of(baselines[0].run)
+        records = Records()
         for baseline, run in zip(baselines, runs, strict=True):
-            meter = WorkMeter()
-            meter.add("baseline", baseline)
-            meter.add("own", run)
-            work = meter.measure()
-            trial.work[str(run.run.seed)] = work["own"]
-            trial.baseline_work[str(run.run.seed)] = work["baseline"]
-        return trial
+            records.add("", "baseline", str(run.run.seed), baseline, limits)
+            records.add("", "own", str(run.run.seed), run, limits)
+        return cls(when, runs, baselines, records.of("own", ""), records.of("baseline", ""), limits)
+
+    def gap(self) -> Gap | None:
+        """Return what would keep these replays from winning against the baseline's."""
+        return judge(self.record, self.baseline_record, None, self.limits)
+
+    def breaches(self) -> Iterator[Breach]:
+        """Yield the limits on risks that they break, those of the whole cluster first."""
+        return breaches(self.record, self.baseline_record, None, self.limits)
+
+    def harms(self) -> list[Harm]:
+        """List the services that are worse off, the most harmed first."""
+        return harmed_services(self.record, self.baseline_record, self.limits)
 
 
 def withhold_overloads(advice: Sequence[Advice], *trials: Trial, blames_neighbours: bool = True) -> bool:
@@ -85,7 +97,7 @@ def withhold_overloads(advice: Sequence[Advice], *trials: Trial, blames_neighbou
 def _causes_of_harms(advice: Sequence[Advice], trial: Trial, blames_neighbours: bool) -> Causes:
     lowered = {own.service: own.lowered for own in advice}
     causes: Causes = {}
-    for harm in filter(_is_serious_overload, harmed_services(trial.work)):
+    for harm in filter(_is_serious_overload, trial.harms()):
         resource = _OVERLOADS[harm.metric]
         if resource in lowered.get(harm.service, ()):
             causes[harm.service, resource] = harm_text(harm._replace(service="it"))
@@ -154,7 +166,7 @@ def _causes_of_unserved_cpu(advice: Sequence[Advice], trial: Trial, blames_neigh
 
     A full node divides its CPU by requests, so those that lose most are those whose requests are too small.
     """
-    risk = exceeded_risk([one for one in work.risks if one.metric == "unserved_cpu"] for work in trial.work.values())
+    risk = next((breach for breach in trial.breaches() if breach.metric == "unserved_cpu"), None)
     if risk is None:
         return {}
     unserved = _unserved_by_service(trial.runs)
@@ -228,10 +240,10 @@ def _services_present(run: RunTables, moments: pd.DataFrame) -> set[str]:
 
 def hold_back_outages(advice: Sequence[Advice], trial: Trial, *, only_downtime: bool = False) -> bool:
     """Hold back the whole patch of each service that was down, or exceeds another limit. Return whether any was."""
-    risk = None if only_downtime else exceeded_limit(trial.work)
+    risk = None if only_downtime else next(trial.breaches(), None)
     by_service = {own.service: own for own in advice}
     has_objected = False
-    for harm in harmed_services(trial.work):
+    for harm in trial.harms():
         if harm.service in by_service and _is_serious_outage(harm, risk):
             text = f"{trial.when}, {harm_text(harm._replace(service='it'))}"
             by_service.pop(harm.service).objections.append(Objection("harmed", Effect.CHECK, text))
@@ -239,7 +251,7 @@ def hold_back_outages(advice: Sequence[Advice], trial: Trial, *, only_downtime: 
     return has_objected
 
 
-def _is_serious_outage(harm: Harm, exceeded: Risk | None) -> bool:
+def _is_serious_outage(harm: Harm, exceeded: Breach | None) -> bool:
     if harm.metric in _OVERLOADS:
         return False
     if harm.metric == "service_outage_worst" and harm.exceeds_limit:

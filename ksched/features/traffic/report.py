@@ -18,7 +18,6 @@ from ksched.report.answer.record import Assumptions
 from ksched.report.charts.curves import time_figures
 from ksched.report.charts.figure import Figure
 from ksched.report.charts.spec import Quantity, category, chart, mapped, mark, policy_lines, tooltip
-from ksched.report.data.counting import longest_run
 from ksched.report.data.measurements import kept
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.needs import feature_need
@@ -27,7 +26,6 @@ from ksched.report.page.tables import Section, metric_table
 from ksched.report.views.series import Floats, over_time, points, ratio
 
 GIB = 1 << 30
-_AMOUNTS = ("requests", "bytes", "traffic", "placed", "colocated", "on_node", "in_zone")
 _NEED = feature_need("traffic", "requests to Services", "set the key `traffic` in an experiment file")
 
 
@@ -176,21 +174,7 @@ def _measured(run: RunTables, table: str = "traffic") -> pd.DataFrame | None:
     rows = run.optional(table)
     if rows is None or not len(rows):
         return rows
-    rows = _until_common_end(run, rows)
     return rows[run.is_measured(rows["t_us"])] if run.run.replicate else rows
-
-
-def _until_common_end(run: RunTables, rows: pd.DataFrame) -> pd.DataFrame:
-    """Continue the last interval until the slowest policy has finished, if no pod ended in it."""
-    end_us = run.run.t_end_us
-    common_end_us = longest_run(run.run).t_end_us
-    if end_us == common_end_us:
-        return rows
-    begin_us = int(rows["t_us"].max())
-    if begin_us == end_us or (run.replay.replicas["t_end_us"] >= begin_us).any():
-        return rows
-    stretch = np.where(rows["t_us"] == begin_us, (common_end_us - begin_us) / (end_us - begin_us), 1.0)
-    return rows.assign(**{name: rows[name] * stretch for name in _AMOUNTS if name in rows})
 
 
 def _answered(run: RunTables) -> pd.DataFrame | None:

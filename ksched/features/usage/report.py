@@ -16,12 +16,12 @@ from ksched.report.analysis.rules import USAGE_ADVICE
 from ksched.report.charts.curves import time_figures
 from ksched.report.charts.figure import Figure
 from ksched.report.data.column_arrays import columns_of
-from ksched.report.data.counting import Period, common_periods, durations_us
+from ksched.report.data.counting import Period, durations_us, state_periods
 from ksched.report.data.occupancy import has_served_usage, measured_us, usage_states
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.data.services import measured_days, nonzero, sum_by_service
 from ksched.report.metrics.needs import TIMED, feature_need
-from ksched.report.metrics.registry import Guardrail, as_time_average, metric
+from ksched.report.metrics.registry import Guardrail, metric
 from ksched.report.page.numbers import listed
 from ksched.report.page.tables import Section, metric_table
 from ksched.report.views.series import Floats, bin_means, over_time
@@ -39,7 +39,6 @@ def used(run: RunTables) -> Mapping[str, float]:
     return {part: value for part, value in found.items() if not math.isnan(value)}
 
 
-@as_time_average
 @metric(
     "usage_imbalance",
     title="Imbalance of usage",
@@ -51,12 +50,12 @@ def used(run: RunTables) -> Mapping[str, float]:
     needs=(_NEED, TIMED),
 )
 def usage_imbalance(run: RunTables) -> Mapping[str, float]:
-    """Mean over time of the standard deviation over nodes of their used share, until the slowest policy has finished.
+    """Mean of the standard deviation over nodes of their used share, over the time of `nodes_in_use_mean`.
     Requires `usage` and a timed replay. Exact, unless the table `node_load` averages changes, which lowers it."""
     if not has_served_usage(run) or not run.run.pending_time_meaningful:
         return {}
     states = usage_states(run.replay)
-    weights = durations_us(common_periods(run.run), states["t_us"])
+    weights = durations_us(state_periods(run), states["t_us"])
     if not weights.any():
         return {}
     means = {part: float(np.average(states[f"imbalance_{part}"], weights=weights)) for part in _RESOURCES}
@@ -64,7 +63,6 @@ def usage_imbalance(run: RunTables) -> Mapping[str, float]:
     return {part: 100 * round(mean, 12) for part, mean in means.items() if part in run.resources}
 
 
-@as_time_average
 @metric(
     "overloaded_time",
     title="Time that nodes are overloaded",
@@ -75,9 +73,9 @@ def usage_imbalance(run: RunTables) -> Mapping[str, float]:
     needs=(_NEED,),
 )
 def overloaded_time(run: RunTables) -> float:
-    """Share of node time in which CPU demand exceeded capacity, until the slowest policy has finished. Requires
+    """Share of node time in which CPU demand exceeded capacity, over the time of `nodes_in_use_mean`. Requires
     `usage`."""
-    return _time_mean(run, "overloaded", common_periods(run.run))
+    return _time_mean(run, "overloaded", state_periods(run))
 
 
 def _time_mean(run: RunTables, column: str, periods: list[Period]) -> float:

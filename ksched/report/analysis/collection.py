@@ -25,12 +25,12 @@ from ksched.report.analysis.diagnosis import (
     workload_profile,
 )
 from ksched.report.analysis.grid import Grid
-from ksched.report.analysis.idling import Loads
+from ksched.report.analysis.limits import Limits
+from ksched.report.analysis.measures import Records
 from ksched.report.analysis.periods import PeriodWaits, period_waits
 from ksched.report.analysis.unmeasured import Overall, over_all_jobs
-from ksched.report.analysis.work import Work, WorkMeter
 from ksched.report.data.column_arrays import Arrays, columns_of
-from ksched.report.data.counting import Period, arrival_window, common_periods
+from ksched.report.data.counting import arrival_window
 from ksched.report.data.job_classes import Rows
 from ksched.report.data.measurements import kept, was_measured
 from ksched.report.data.occupancy import REQUEST
@@ -75,9 +75,7 @@ class Collected:
     fingerprints: dict[str, tuple[Fingerprint, ...]] = field(default_factory=dict)
     refusals: dict[tuple[str, str], Refusals] = field(default_factory=dict)
     """(policy, workload) -> why no run of them placed any pod."""
-    work: dict[tuple[str, str], dict[str, Work]] = field(default_factory=dict)
-    """(policy, workload) -> seed -> the work that the run did."""
-    loads: Loads = field(default_factory=Loads)
+    records: Records = field(default_factory=Records)
     unequal_periods: dict[str, None] = field(default_factory=dict)
     """The workloads on which the time averages of two paired runs cover different periods."""
     waiting_shares: list[float] = field(default_factory=list)
@@ -100,10 +98,13 @@ class Collected:
         }
 
 
-def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -> Collected:
+def collect(
+    grid: Grid, known: Mapping[str, Metric], limits: Limits | None = None, *, diagnose: bool = True
+) -> Collected:
     """Evaluate one pair of stored runs at a time, so that memory does not grow with the number of runs.
 
     Without ``diagnose``, skip what only a report needs: censoring, overlaps, fingerprints and profiles.
+    Without ``limits``, skip what only the judge needs.
     """
     collected = Collected(unaltered_names(known.values()))
     placing = set()
@@ -114,7 +115,6 @@ def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -
             # The first pair measures the replay as a whole; any others are its windows.
             first, runs = next(iter(pairs.items()))
             references: dict[str, RunTables] = {}
-            meter = WorkMeter()
             covered = []
             for policy in (policy for policy in grid.policies if policy in runs):
                 stored = RunTables(runs[policy])
@@ -132,9 +132,9 @@ def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -
                 if workload in grid.periodic:
                     periods = grid.runs_of(workload, policy)
                     collected.period_waits[workload, policy] = period_waits(stored.replay, periods)
-                covered.append(kept(stored.run, "periods", partial(_averaged_periods, stored)))
-                collected.loads.add(workload, policy, first, stored, known.values())
-                meter.add(policy, stored.replay)  # dropping jobs that are not measured is less work too
+                covered.append(kept(stored.run, "periods", partial(arrival_window, stored)))
+                if limits is not None:
+                    collected.records.add(workload, policy, first, stored, limits)
                 if stored.run.run_id in retained:
                     collected.tables[stored.run.run_id] = stored
                 if policy == grid.baseline and (first == ALL_WINDOWS or not grid.wholes.get(workload)):
@@ -148,14 +148,8 @@ def collect(grid: Grid, known: Mapping[str, Metric], *, diagnose: bool = True) -
                 collected.unequal_periods[workload] = None
             if diagnose and references and (first == ALL_WINDOWS or not grid.wholes.get(workload)):
                 _describe_workload(collected, workload, references[first])
-            for policy, work in meter.measure().items():
-                collected.work.setdefault((policy, workload), {})[first] = work
     collected.refusals = {key: found for key, found in collected.refusals.items() if key not in placing}
     return collected
-
-
-def _averaged_periods(tables: RunTables) -> tuple[list[Period], list[Period]]:
-    return common_periods(tables.run), arrival_window(tables)
 
 
 def _retained_runs(grid: Grid) -> set[str]:

@@ -12,7 +12,7 @@ import itertools
 import math
 from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
-from functools import cache, cached_property, reduce
+from functools import cached_property, reduce
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -27,7 +27,6 @@ from ksched.report import statistics
 from ksched.report.analysis.causes import split_differences
 from ksched.report.analysis.collection import Collected, collect
 from ksched.report.analysis.diagnosis import STILL_COMPARED, Fingerprint, Refusals, WorkloadProfile
-from ksched.report.analysis.eligibility import Claim, Eligibility, check_win, gaps_to_others
 from ksched.report.analysis.estimates import (
     Estimate,
     estimate,
@@ -39,23 +38,26 @@ from ksched.report.analysis.estimates import (
     why_parts_give_no_test,
 )
 from ksched.report.analysis.grid import Grid, baseline_of, joined
-from ksched.report.analysis.idling import Loads
+from ksched.report.analysis.judge import COUNTS_OF_JOBS, Breach, Gap, judge
+from ksched.report.analysis.limits import NO_LIMITS, Limits
+from ksched.report.analysis.measures import Records
 from ksched.report.analysis.periods import PeriodWaits
 from ksched.report.analysis.primary import (
     Key,
     NamedMetrics,
     by_pressure,
-    chosen_metrics,
     keys_of,
+    limits_of,
     metrics_of,
     named_primary,
     question_of,
 )
 from ksched.report.analysis.reasons import WITHOUT_SPREAD, Reason
 from ksched.report.analysis.recorded import beside_recorded
+from ksched.report.analysis.rules import Conflict
 from ksched.report.analysis.ties import is_tie
 from ksched.report.analysis.variants import PairedTest, corrected_p, variant_sets
-from ksched.report.analysis.work import COUNTS_OF_JOBS, Gap, Shortfall, WorkBySeed, WorkSummary
+from ksched.report.analysis.work import Work
 from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.outcomes import since_release
@@ -70,7 +72,9 @@ if TYPE_CHECKING:
 
 PRIMARY, SECONDARY = "primary", "secondary"
 INCOMPARABLE = "incomparable"
-"""The verdict on a significant difference that favours the side that did less work."""
+"""The verdict on a significant difference that favours the side that did less work, or broke a rule."""
+TRADE_OFF = "trade-off"
+"""That on one which favours the side that breaks a limit."""
 
 COLUMNS = [
     "policy", "workload", "metric", "part", "title", "unit", "better",
@@ -113,7 +117,6 @@ class Comparison:
         question: The primary metrics, as the experiment or else the workload chose them.
         cells: The axes of each (policy, workload), without the seed.
         refusals: Why a (policy, workload) placed no pod. Only its numbers of pods and jobs are compared.
-        work: The work done, by (policy, workload) and seed.
         profiles: Each workload's size and load in each of the baseline's runs.
         replicate_kinds: "period", "separate period", "cell", "window", "table" or "draw" for each workload that the
             seed selects.
@@ -151,7 +154,6 @@ class Comparison:
     declared: bool = False
     cells: Mapping[tuple[str, str], Mapping[str, str]] = field(default_factory=dict)
     refusals: Mapping[tuple[str, str], Refusals] = field(default_factory=dict)
-    work: Mapping[tuple[str, str], WorkBySeed] = field(default_factory=dict, repr=False)
     profiles: Mapping[str, Sequence[WorkloadProfile]] = field(default_factory=dict, repr=False)
     replicate_kinds: Mapping[str, str] = field(default_factory=dict)
     _tables: Mapping[str, RunTables] = field(default_factory=dict, repr=False, compare=False)
@@ -165,7 +167,8 @@ class Comparison:
     _period_waits: Mapping[tuple[str, str], PeriodWaits] = field(default_factory=dict, repr=False, compare=False)
     separate: frozenset[str] = frozenset()
     question: Question = field(default_factory=Question)
-    _loads: Loads = field(default_factory=Loads, repr=False, compare=False)
+    _records: Records = field(default_factory=Records, repr=False, compare=False)
+    _limits: Limits = field(default=NO_LIMITS, repr=False, compare=False)
     _unequal_periods: tuple[str, ...] = field(default=(), repr=False, compare=False)
 
     @property
@@ -202,10 +205,8 @@ class Comparison:
     def answer(self) -> Answer:
         """The result, its evidence, its regressions, its assumptions and its warnings. ``str`` words them."""
         from ksched.report.answer.building import build_answer
-        from ksched.report.page.validity import collect_warnings
 
-        answer = build_answer(self)
-        return replace(answer, warnings=tuple(collect_warnings(self, answer)))
+        return build_answer(self)
 
     @cached_property
     def defined(self) -> frozenset[Key]:
@@ -238,29 +239,20 @@ class Comparison:
         kinds = {self.replicate_kinds.get(workload, "seed") for workload in self.workloads}
         return kinds.pop() if len(kinds) == 1 else "replicate"
 
-    def shortfalls(self, policy: str, workload: str, *, metric: str = "") -> dict[str, Gap]:
-        """Map each policy that did more work, or kept a rule that this one broke, to the gap. Any entry disqualifies
-        it, except in a metric that counts refused jobs. With ``metric``, only the gaps that bar a win in it count."""
-        return gaps_to_others(policy, self._work_summaries[workload], metric)
-
     @cached_property
-    def _work_summaries(self) -> dict[str, dict[str, WorkSummary]]:
-        """By workload and policy."""
-        return {
-            workload: {policy: WorkSummary(self.work.get((policy, workload), {})) for policy in self.policies}
-            for workload in self.workloads
-        }
+    def work(self) -> dict[tuple[str, str], dict[str, Work]]:
+        """The work done, by (policy, workload) and seed."""
+        records = self._records.by_cell.items()
+        return {cell: {seed: run.work for seed, run in record.by_seed.items()} for cell, record in records}
 
-    def idling(self, policy: str, workload: str, metric: str, part: str = "") -> dict[str, Gap]:
-        """Map each policy that this one may beat in a metric only by leaving the cluster idle to the missing work."""
-        own = self.mean(policy, workload, metric, part)
-        gaps: dict[str, Gap] = {}
-        for other in (other for other in self.policies if other != policy):
-            values = {policy: own, other: self.mean(other, workload, metric, part)}
-            claim = Claim(workload, self.metrics[metric], part, values, self._loads)
-            if gap := Eligibility().with_claim(claim).idling:
-                gaps[other] = gap
-        return gaps
+    def shortfalls(self, policy: str, workload: str, *, metric: str = "") -> dict[str, Gap]:
+        """Map each policy against which this one cannot win to the reason: a broken rule, less work or a limit.
+
+        With ``metric``, the limits on a gain in that metric apply too.
+        """
+        others = (other for other in self.policies if other != policy)
+        gaps = {other: gap_between(self, policy, other, workload, self.metrics.get(metric)) for other in others}
+        return {other: gap for other, gap in gaps.items() if gap is not None and not isinstance(gap, Conflict)}
 
     @cached_property
     def _rows(self) -> dict[tuple[str, str, str, str], dict[str, Any]]:
@@ -419,7 +411,8 @@ def _compare(results: Results, baseline: str | Mapping[str, str] | None, named: 
     reference = baseline_of(results, baseline)
     grid = Grid(results, reference)
     everything, declared = named
-    collected = collect(grid, everything)
+    limits = limits_of(results, everything)
+    collected = collect(grid, everything, limits)
     known = {name: metric for name, metric in everything.items() if name not in collected.failures}
     if any(features.holder(run.facts) for run in results.finished):
         known = {name: since_release(metric) for name, metric in known.items()}
@@ -428,8 +421,6 @@ def _compare(results: Results, baseline: str | Mapping[str, str] | None, named: 
     values = _per_run(known, parts, collected)
     per_replay = _of_replays(values, grid)
     question = question_of(results, named, max(collected.waiting_shares, default=1.0))
-    if not declared or declared == chosen_metrics(results):
-        collected.loads.automatic = {name.partition(".")[0] for name in question.metrics}
     family = _family(results, grid, everything, parts, per_replay, question, is_declared=bool(declared))
     estimates = _estimates(grid, known, pairs, collected)
     for variants in variant_sets(grid.cells, results.plan.get("focus", ())):
@@ -442,7 +433,7 @@ def _compare(results: Results, baseline: str | Mapping[str, str] | None, named: 
         workloads=grid.workloads,
         seeds=tuple(seed for seed in results.axes.get(SEED_AXIS, ()) if seed != "0" or not grid.wholes),
         metrics=_named_for_services(known, values, question),
-        frame=_frame(known, pairs, collected, set(family), grid.baseline, estimates),
+        frame=_frame(known, pairs, collected, set(family), grid.baseline, estimates, limits),
         pairs=pairs,
         per_run=values[values["seed"] != ALL_WINDOWS].reset_index(drop=True),
         overlap=pd.DataFrame(collected.overlap, columns=OVERLAP_COLUMNS),
@@ -454,7 +445,6 @@ def _compare(results: Results, baseline: str | Mapping[str, str] | None, named: 
         declared=bool(declared),
         cells=grid.cells,
         refusals=collected.refusals,
-        work=collected.work,
         profiles=collected.profiles,
         replicate_kinds=collected.replicate_kinds,
         _tables=collected.tables,
@@ -468,7 +458,8 @@ def _compare(results: Results, baseline: str | Mapping[str, str] | None, named: 
         _period_waits=collected.period_waits,
         separate=grid.separate,
         question=question,
-        _loads=collected.loads,
+        _records=collected.records,
+        _limits=limits,
         _unequal_periods=tuple(collected.unequal_periods),
     )
 
@@ -482,6 +473,14 @@ def _named_for_services(known: Mapping[str, Metric], values: pd.DataFrame, quest
     for name in known.keys() & {"waiting_jobs", "job_wait_mean", "job_wait_p95", "job_wait_p99", "lost_jobs"}:
         renamed[name] = replace(known[name], title=known[name].title.replace("job", "service"), term="")
     return renamed
+
+
+def gap_between(
+    comparison: Comparison, policy: str, other: str, workload: str, metric: Metric | None, limits: Limits | None = None
+) -> Gap | None:
+    """Judge a policy's gain on another in a metric, under the experiment's limits or these."""
+    own, theirs, baseline = (comparison._records.of(side, workload) for side in (policy, other, comparison.baseline))
+    return judge(own, theirs, metric, comparison._limits if limits is None else limits, baseline)
 
 
 def change_on_shared_scale(comparison: Comparison, row: Mapping[Any, Any]) -> Change:
@@ -711,6 +710,7 @@ def _frame(
     primary: Set[Key],
     baseline: str,
     estimates: Mapping[tuple[str, ...], Estimate],
+    limits: Limits,
 ) -> pd.DataFrame:
     families: dict[tuple[str, str], list[dict[str, Any]]] = {}
     samples = _samples(pairs)
@@ -721,43 +721,42 @@ def _frame(
         families.setdefault((policy, workload), []).append(row)
     for family in families.values():
         _correct(family)
-        _mark_incomparable(family, known, collected, baseline)
+        _withdraw_unearned(family, known, collected.records, baseline, limits)
     return pd.DataFrame([row for family in families.values() for row in family], columns=COLUMNS)
 
 
-def _mark_incomparable(
-    family: Sequence[dict[str, Any]], known: Mapping[str, Metric], collected: Collected, baseline: str
+def _withdraw_unearned(
+    family: Sequence[dict[str, Any]], known: Mapping[str, Metric], records: Records, baseline: str, limits: Limits
 ) -> None:
-    """Withdraw the verdict from differences that favour the side that did less work, or arose under unequal rules."""
-    policy, workload = family[0]["policy"], family[0]["workload"]
-    own, base = (collected.work.get((name, workload), {}) for name in (policy, baseline))
-
-    @cache
-    def check(side: str, metric: str) -> Eligibility:
-        return check_win(own, base, metric) if side == policy else check_win(base, own, metric)
-
-    rule_note = check(policy, "").conflict
+    """Withdraw the verdict from each difference whose leader may not win. A secondary row needs only equal work."""
+    policy = family[0]["policy"]
+    sides = {name: records.of(name, family[0]["workload"]) for name in (policy, baseline)}
+    gaps: dict[tuple[object, ...], Gap | None] = {}
     for row in family:
-        row["why_incomparable"] = ""
-        if rule_note and row["diff"] != 0:
-            row["why_incomparable"] = f"{policy} and {baseline} {rule_note}"
-            row["comparable"], row["note"] = False, "; ".join(filter(None, [row["note"], rule_note]))
-            row["verdict"] = INCOMPARABLE if row["family"] == PRIMARY else row["verdict"]
-            continue
-        favoured = policy if (row["diff"] > 0) == (row["better"] == "higher") else baseline
-        values = {policy: row["value"], baseline: row["baseline"]}
-        favoured_first = {favoured: values[favoured]} | values
-        claim = Claim(workload, known[row["metric"]], row["part"], favoured_first, collected.loads)
-        counting = row["metric"] if row["metric"] in COUNTS_OF_JOBS else ""  # all other metrics share one check
-        gap = check(favoured, counting).with_claim(claim).bar
-        row["comparable"] = row["better"] == "none" or row["diff"] == 0 or gap is None
-        if not row["comparable"] and gap:
-            row["why_incomparable"] = f"{favoured} {gap.fault}"
-            if isinstance(gap, Shortfall) and gap.measure == "load":  # the same jobs may have run later
-                row["why_incomparable"] = f"{favoured} had less work on its nodes in the measured time"
-            row["note"] = "; ".join(filter(None, [row["note"], row["why_incomparable"]]))
-            if row["verdict"] in ("better", "worse"):
-                row["verdict"] = INCOMPARABLE
+        metric = known[row["metric"]]
+        leader, follower = (
+            (policy, baseline) if (row["diff"] > 0) == (metric.better == "higher") else (baseline, policy)
+        )
+        # Hundreds of rows share a few judgements.
+        kind = (leader, row["family"], metric.covers, metric.name in COUNTS_OF_JOBS)
+        if kind not in gaps:
+            applying = limits if row["family"] == PRIMARY else limits.of_work()
+            gaps[kind] = judge(sides[leader], sides[follower], metric, applying, sides[baseline])
+        gap = gaps[kind]
+        if row["diff"] == 0 or (metric.better == "none" and not isinstance(gap, Conflict)):
+            gap = None
+
+        row["comparable"] = gap is None
+        row["why_incomparable"] = "" if gap is None else gap.fault(leader, follower)
+        row["note"] = "; ".join(filter(None, [row["note"], row["why_incomparable"]]))
+        is_void = isinstance(gap, Conflict) and row["family"] == PRIMARY
+        if gap is not None and (is_void or row["verdict"] in ("better", "worse")):
+            row["verdict"] = verdict_after(gap)
+
+
+def verdict_after(gap: Gap) -> str:
+    """Return the verdict on a difference whose leader has a gap."""
+    return TRADE_OFF if isinstance(gap, Breach) else INCOMPARABLE
 
 
 def _correct(family: Sequence[dict[str, Any]]) -> None:

@@ -1,36 +1,18 @@
-"""Find the rules that were not the same for all policies of a comparison."""
+"""Find the inputs that policies lacked, and warn of the rules that were not the same for all."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.analysis.rules import (
-    EVICTION_KEY,
-    HANDOVER,
-    KEY,
-    MissingInput,
-    Rules,
-    lacked_inputs,
-    move_differently,
-    preempt_differently,
-)
-from ksched.report.analysis.work import TOLERANCE, rules_by_seed
+from ksched.report.analysis.judge import VOLUME_TOLERANCE
+from ksched.report.analysis.rules import HANDOVER, MissingInput, lacked_inputs
 from ksched.report.page.numbers import listed
-
-_FATES = {("resume",): "kept their work", ("restart",): "lost work", ("restart", "resume"): "did either"}
-
-
-def rule_conflict(comparison: Comparison, workloads: Sequence[str] = ()) -> str:
-    """Say how the policies' rules differ on these workloads (default: any), and what to do; empty if they do not."""
-    if conflict := _preemption_conflict(comparison, workloads):
-        return f"{conflict}. Set {KEY}."
-    return _move_conflict(comparison, workloads) or _handover_conflict(comparison, workloads)
 
 
 def lacks_input(comparison: Comparison, policy: str, workload: str) -> bool:
     """Return whether a policy read an input that the replay did not have."""
-    return bool(rules_by_seed(comparison.work.get((policy, workload), {})).lacked)
+    return bool(comparison._records.of(policy, workload).rules.lacked)
 
 
 def has_nothing_to_judge(comparison: Comparison, workload: str) -> bool:
@@ -48,7 +30,7 @@ def missing_inputs(comparison: Comparison) -> list[MissingInput]:
     readers: dict[tuple[str, str], list[tuple[str, str]]] = {}
     for policy in comparison.policies:
         for workload in comparison.workloads:
-            lacked = rules_by_seed(comparison.work.get((policy, workload), {})).lacked
+            lacked = comparison._records.of(policy, workload).rules.lacked
             remedies: dict[str, str] = {}
             for run in comparison.runs[workload].get(policy, ()):
                 remedies = lacked_inputs(run) | remedies
@@ -63,85 +45,33 @@ def missing_inputs(comparison: Comparison) -> list[MissingInput]:
     return inputs
 
 
-def _move_conflict(comparison: Comparison, workloads: Sequence[str] = ()) -> str:
-    for workload in workloads or comparison.workloads:
-        rules = _rules(comparison, workload)
-        fates: dict[str, list[str]] = {}
-        for policy, own in rules.items():
-            if any(move_differently(own, other) for other in rules.values()):
-                fates.setdefault(_FATES[tuple(sorted(own.moves.fates))], []).append(policy)
-        if fates:
-            outcomes = ", but ".join(f"{fate} under {listed(names)}" for fate, names in fates.items())
-            return f"moved jobs {outcomes}. Give autoscaling.{EVICTION_KEY} and {KEY} the same value."
-    return ""
-
-
-def _handover_conflict(comparison: Comparison, workloads: Sequence[str] = ()) -> str:
-    for workload in workloads or comparison.workloads:
-        policies: dict[float, list[str]] = {}
-        for policy, rules in _rules(comparison, workload).items():
-            if rules.handover_s is not None:
-                policies.setdefault(rules.handover_s, []).append(policy)
-        if len(policies) > 1:
-            delays = ", but ".join(f"{delay_s:g} s under {listed(names)}" for delay_s, names in policies.items())
-            return f"freed quota reaches a waiting job after {delays}. Give all policies the same {HANDOVER}."
-    return ""
-
-
-def _handover_exemption(comparison: Comparison, workload: str) -> str:
-    """Name the policies that avoid the others' handover by running without Kueue, which may be the question."""
-    delays = {policy: rules.handover_s for policy, rules in _rules(comparison, workload).items()}
-    exempt = [policy for policy in delays if delays[policy] is None and comparison.work.get((policy, workload))]
-    longest_s = max(delay_s or 0.0 for delay_s in delays.values())
-    if not (exempt and longest_s):
-        return ""
-    return (
-        f"Under {listed(exempt)}, jobs also save the {longest_s:g} s that Kueue takes to pass on freed quota: "
-        f"to compare without that delay, give Kueue `{HANDOVER}: 0`."
-    )
-
-
-def _preemption_conflict(comparison: Comparison, workloads: Sequence[str] = ()) -> str:
-    """Say which policies preempted under different rules on these workloads (default: any); empty if none did."""
-    for workload in workloads or comparison.workloads:
-        rules = _rules(comparison, workload)
-        fates: dict[str, list[str]] = {}
-        for policy, own in rules.items():
-            if any(preempt_differently(own, other) for other in rules.values()):
-                fates.setdefault(_FATES[tuple(sorted(own.victims))], []).append(policy)
-        if fates:
-            return "preempted jobs " + ", but ".join(f"{fate} under {listed(names)}" for fate, names in fates.items())
-    return ""
-
-
 def rule_warnings(comparison: Comparison) -> list[str]:
-    """Warn of every rule that was not the same for all policies."""
-    found = []
-    if conflict := _preemption_conflict(comparison):
-        found.append(f"The rules differ: {conflict}. Set `{KEY}: resume` or `{KEY}: restart` in the experiment.")
-    if conflict := _move_conflict(comparison):
-        found.append(f"The rules differ: {conflict}")
-    if conflict := _handover_conflict(comparison):
-        found.append(f"The rules differ: {conflict}")
-    for workload in comparison.workloads:
-        if exemption := _handover_exemption(comparison, workload):
-            found.append(exemption)
-        splits = {policy: rules.splits_gpu_shares for policy, rules in _rules(comparison, workload).items()}
-        if {True, False} <= set(splits.values()):
-            names = listed([policy for policy in splits if splits[policy]])
-            found.append(f"Only under {names} can a pod's GPU share span several devices: enable GpuShare there too.")
-        served = {
-            policy: sum(run.never_ran for run in work.values()) / len(work)
-            for policy in comparison.policies
-            if (work := comparison.work.get((policy, workload)))
-        }
-        if behind := [policy for policy in served if served[policy] < max(served.values()) - TOLERANCE]:
-            found.append(
-                f"Jobs that never ran in the trace got less capacity under {listed(behind)}, which left more for the "
-                "others. They do not count as work; the table never_ran lists them."
-            )
-    return list(dict.fromkeys(found))
+    """Warn of the differences in rules that do not void a verdict."""
+    warnings = (text for workload in comparison.workloads for text in _rule_warnings(comparison, workload))
+    return list(dict.fromkeys(warnings))
 
 
-def _rules(comparison: Comparison, workload: str) -> dict[str, Rules]:
-    return {policy: rules_by_seed(comparison.work.get((policy, workload), {})) for policy in comparison.policies}
+def _rule_warnings(comparison: Comparison, workload: str) -> Iterator[str]:
+    records = {policy: comparison._records.of(policy, workload) for policy in comparison.policies}
+    records = {policy: record for policy, record in records.items() if record.by_seed}
+
+    # Running without Kueue may be the question.
+    exempt = [policy for policy, record in records.items() if record.rules.handover_s is None]
+    longest_s = max((record.rules.handover_s or 0.0 for record in records.values()), default=0.0)
+    if exempt and longest_s:
+        yield (
+            f"Under {listed(exempt)}, jobs also save the {longest_s:g} s that Kueue takes to pass on freed quota: "
+            f"to compare without that delay, give Kueue `{HANDOVER}: 0`."
+        )
+
+    splits = {policy: record.rules.splits_gpu_shares for policy, record in records.items()}
+    if {True, False} <= set(splits.values()):
+        names = listed([policy for policy in splits if splits[policy]])
+        yield f"Only under {names} can a pod's GPU share span several devices: enable GpuShare there too."
+
+    served = {policy: record.work(tuple(record.by_seed)).never_ran for policy, record in records.items()}
+    if behind := [policy for policy in served if served[policy] < max(served.values()) - VOLUME_TOLERANCE]:
+        yield (
+            f"Jobs that never ran in the trace got less capacity under {listed(behind)}, which left more for the "
+            "others. They do not count as work; the table never_ran lists them."
+        )

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
+import pandas as pd
 
 from ksched.common import features
 from ksched.common.accounting.states import WAITING_FOR_DEPENDENCY
@@ -211,9 +212,9 @@ def _strings(value: Any) -> Iterator[str]:
             yield from _strings(inner)
 
 
-def count_suspensions(run: Run) -> int:
-    """Count how often a job policy stopped a job. Kueue enforces quotas under every policy, and does not count."""
+def suspensions(run: Run) -> pd.DataFrame:
+    """List when a job policy stopped which job. Kueue enforces quotas under every policy, and does not count."""
     if "job_events" not in run.counts:
-        return 0
-    events = run.table("job_events", ["action", "plugin"])
-    return int(((events["action"] == "suspend") & (events["plugin"] != "Kueue")).sum())
+        return pd.DataFrame()
+    events = run.table("job_events", ["t_us", "job", "action", "plugin"])
+    return events[(events["action"] == "suspend") & (events["plugin"] != "Kueue")]

@@ -1,23 +1,22 @@
-"""Compute each policy's own value of a few metrics and the work that it did, without testing differences."""
+"""Compute each policy's own value of a few metrics and judge it, without testing differences."""
 
 from __future__ import annotations
 
 import math
-from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Sequence
 from copy import copy
 from statistics import fmean
 from typing import NamedTuple
 
-from ksched.report.analysis.eligibility import Claim, Eligibility, check_win, gaps_to_others
+from ksched.errors import InputError
 from ksched.report.analysis.grid import Grid
-from ksched.report.analysis.idling import Loads
-from ksched.report.analysis.unmeasured import BySeed, Overall, over_all_jobs
-from ksched.report.analysis.work import Gap, Work, WorkBySeed, WorkMeter, summarized
-from ksched.report.data.counting import common_periods, longest_run, with_common_periods
-from ksched.report.data.power import has_energy
-from ksched.report.data.results import Run, RunTables
-from ksched.report.metrics.registry import Metric, is_shipped
+from ksched.report.analysis.judge import Gap, Shortfall, judge
+from ksched.report.analysis.limits import NO_LIMITS, Limits
+from ksched.report.analysis.measures import Records
+from ksched.report.analysis.rules import Violation
+from ksched.report.analysis.unmeasured import BySeed, Overall, charge, over_all_jobs
+from ksched.report.data.results import RunTables
+from ksched.report.metrics.registry import Metric
 
 ByPart = dict[tuple[str, str], float]
 """Values by metric and part."""
@@ -33,66 +32,45 @@ class Key(NamedTuple):
 
 
 class Values:
-    """The values of some metrics, and the work done, in the runs added so far.
-
-    Args:
-        metrics: The metrics.
-        baseline: In a search, the policy whose runs are added first. Any other is measured by :func:`search_values`.
-        automatic: The names of the primary metrics, if ksched chose them.
+    """The values of some metrics, and what the judge needs under some limits, in the runs added so far.
 
     Attributes:
         by_seed: The values that are defined. The windows of a replay count as one seed.
         by_window: The values of single windows, where they were asked for.
     """
 
-    def __init__(self, metrics: Iterable[Metric], baseline: str = "", automatic: Collection[str] = ()) -> None:
-        self._baseline = baseline
-        self._references: dict[tuple[str, str], Run] = {}
-        """The baseline's runs by workload and seed, if a value may depend on them."""
+    def __init__(self, metrics: Iterable[Metric], limits: Limits = NO_LIMITS) -> None:
         self.by_seed: dict[Key, dict[str, float]] = {}
         self.by_window: dict[Key, dict[str, float]] = {}
+        self.records = Records()
         self._overall: dict[Key, dict[str, Overall]] = {}
         self._metrics = list(metrics)
-        self._loads = Loads(automatic)
-        self._meters: dict[tuple[str, str], WorkMeter] = {}
+        self._limits = limits
 
-    def with_metrics(self, metrics: Iterable[Metric]) -> Values:
-        """Return a view that measures these metrics from now on. Without any, it can be pickled."""
+    def with_metrics(self, metrics: Iterable[Metric], limits: Limits = NO_LIMITS) -> Values:
+        """Return a view that measures these from now on. Without any, it can be pickled."""
         view = copy(self)
         view._metrics = list(metrics)
+        view._limits = limits
         return view
 
-    def add(self, grid: Grid, *, per_window: Iterable[Metric] = (), work: bool = True) -> None:
-        """Measure the runs of a grid, with or without their ``work``. Raise PluginError if a metric fails."""
+    def add(self, grid: Grid, *, per_window: Iterable[Metric] = ()) -> None:
+        """Measure the runs of a grid. Raise PluginError if a metric fails."""
         per_window = list(per_window)
         for workload in grid.workloads:
             windows = grid.of(workload) if per_window and workload in grid.continuous else []
             for group in grid.replays(workload, windows=False):
                 ((seed, runs),) = group.items()
                 for policy in (policy for policy in grid.policies if policy in runs):
-                    tables = RunTables(self._alone(runs[policy]))
-                    for name, value in self._measure(self._metrics, tables, (workload, seed), policy).items():
+                    tables = RunTables(runs[policy])
+                    for name, value in _defined(self._metrics, tables).items():
                         self.by_seed.setdefault(Key(workload, policy, *name), {})[seed] = value
                     for name, overall in over_all_jobs(self._metrics, tables).items():
                         self._overall.setdefault(Key(workload, policy, *name), {})[seed] = overall
                     for window, cells in windows:
-                        own = tables.of_window(self._alone(cells[policy]))
-                        for name, value in self._measure(per_window, own, (workload, window), policy).items():
+                        for name, value in _defined(per_window, tables.of_window(cells[policy])).items():
                             self.by_window.setdefault(Key(workload, policy, *name), {})[window] = value
-                    self._loads.add(workload, policy, seed, tables, self._metrics)
-                    if work:
-                        self._meters.setdefault((workload, seed), WorkMeter()).add(policy, tables.replay)
-
-    def _alone(self, run: Run) -> Run:
-        """In a search, keep a candidate's periods from depending on the others of its batch."""
-        return with_common_periods([run])[0] if self._baseline else run
-
-    def _measure(self, metrics: list[Metric], tables: RunTables, place: tuple[str, str], policy: str) -> ByPart:
-        if policy == self._baseline and depends_on_period(metrics, tables.run):
-            self._references[place] = tables.run
-        elif place in self._references:
-            return search_values(metrics, tables.run, self._references[place])
-        return _defined(metrics, tables)
+                    self.records.add(workload, policy, seed, tables, self._limits)
 
     def replicates(self, key: Key) -> dict[str, float]:
         """Return the defined values of each draw or seed, or of each window if they were asked for."""
@@ -111,30 +89,52 @@ class Values:
         )
         return [own[pair] - other[pair] for pair in own] if own.keys() == other.keys() else []
 
-    def eligibility(
-        self, policy: str, baseline: str, metric: Metric, part: str, work: Mapping[str, Mapping[str, WorkBySeed]]
-    ) -> dict[str, Eligibility]:
-        """Check a policy's win in a metric on each workload, given :meth:`work_by_policy` if it may have a gap."""
-        checks = {}
-        for workload, done in work.get(policy, {}).items():
-            checks[workload] = check_win(done, work.get(baseline, {}).get(workload, {}), metric.name)
-        means = self.means()
-        for own in (key for key in means if key[1:] == (policy, metric.name, part)):
+    def gaps(self, policy: str, other: str, metric: Metric | None = None, part: str = "") -> dict[str, Gap]:
+        """Map each workload on which a policy may not win against another in a metric to the reason."""
+        gaps = {}
+        for name, workload in self.records.by_cell:
+            if name != policy:
+                continue
+            is_ahead = metric is not None and self._is_ahead(Key(workload, policy, metric.name, part), other, metric)
+            own, theirs = (self.records.of(side, workload) for side in (policy, other))
+            if gap := judge(own, theirs, metric if is_ahead else None, self._limits):
+                gaps[workload] = gap
+        return gaps
+
+    def gaps_in_work(
+        self, policies: Sequence[str], metric: Metric | None = None
+    ) -> dict[tuple[str, str], tuple[str, Gap]]:
+        """Map each policy and workload with a broken rule or less work to the other policy and the gap.
+
+        The first policy sets the rules. Nobody has to match the work of one that breaks them.
+        """
+        found: dict[tuple[str, str], tuple[str, Gap]] = {}
+        for other in policies:
+            unfit = {place for place, gap in self.gaps(other, policies[0]).items() if isinstance(gap, Violation)}
+            for policy in policies:
+                for workload, gap in self.gaps(policy, other, metric).items():
+                    if isinstance(gap, Shortfall | Violation) and workload not in unfit:
+                        found.setdefault((policy, workload), (other, gap))
+        return found
+
+    def _is_ahead(self, key: Key, other: str, metric: Metric) -> bool:
+        value, other_value = (self._mean(key._replace(policy=side)) for side in (key.policy, other))
+        return value > other_value if metric.better == "higher" else value < other_value
+
+    def _mean(self, key: Key) -> float:
+        return fmean(self.by_seed[key].values()) if key in self.by_seed else math.nan
+
+    def charges(self, policy: str, baseline: str, metric: Metric, part: str) -> dict[str, float]:
+        """Return, by workload, what to add to a policy's value because jobs that are not measured paid for it."""
+        charges = {}
+        for own in (key for key in self.by_seed if key[1:] == (policy, metric.name, part)):
             other = own._replace(policy=baseline)
-            values = {policy: means[own], baseline: means.get(other, math.nan)}
-            overall = (self._with_overall(own), self._with_overall(other))
-            claim = Claim(own.workload, metric, part, values, self._loads, overall)
-            checks[own.workload] = checks.get(own.workload, Eligibility()).with_claim(claim)
-        return checks
+            charges[own.workload] = charge(metric, self._with_overall(own), self._with_overall(other))
+        return charges
 
     def _with_overall(self, key: Key) -> BySeed:
         overall = self._overall.get(key, {})
         return {seed: (value, overall.get(seed)) for seed, value in self.by_seed.get(key, {}).items()}
-
-    def charges(self, policy: str, baseline: str, metric: Metric, part: str) -> dict[str, float]:
-        """Return the charge of :meth:`eligibility` for each workload on which the policy has a value."""
-        checks = self.eligibility(policy, baseline, metric, part, work={})
-        return {workload: check.charge for workload, check in checks.items()}
 
     def credited(self, policy: str, baseline: str, metric: Metric, part: str) -> float:
         """Return the mean of :meth:`differences` with the :meth:`charges`; NaN without differences."""
@@ -146,63 +146,17 @@ class Values:
 
     def means(self) -> dict[Key, float]:
         """Return the ``mean`` column of ``Comparison.summary``."""
-        return {key: fmean(values.values()) for key, values in self.by_seed.items()}
+        return {key: self._mean(key) for key in self.by_seed}
 
-    def work(self) -> dict[str, dict[str, dict[str, Work]]]:
-        """Return workload -> policy -> seed -> the work done."""
-        work: dict[str, dict[str, dict[str, Work]]] = {}
-        for (workload, seed), meter in self._meters.items():
-            for policy, done in meter.measure().items():
-                work.setdefault(workload, {}).setdefault(policy, {})[seed] = done
-        return work
-
-    def work_by_policy(self) -> defaultdict[str, dict[str, dict[str, Work]]]:
-        """Return policy -> workload -> seed -> the work done."""
-        found: defaultdict[str, dict[str, dict[str, Work]]] = defaultdict(dict)
-        for workload, policies in self.work().items():
-            for policy, done in policies.items():
-                found[policy][workload] = done
-        return found
-
-    def shortfalls(self) -> Iterator[tuple[str, str, str, Gap]]:
-        """Yield (workload, policy, other policy, shortfall) for each policy that cannot win against some other."""
-        for workload, policies in self.work().items():
-            summaries = summarized(policies)
-            for policy in policies:
-                if gaps := gaps_to_others(policy, summaries):
-                    yield workload, policy, *next(iter(gaps.items()))
-
-
-def depends_on_period(metrics: Iterable[Metric], run: Run) -> bool:
-    """Return whether a value of a run may change with the end of another, as its energy and imbalance do."""
-    for metric in metrics:
-        if metric.is_time_average and run.pending_time_meaningful:
-            return True
-        if has_energy(run) and (metric.covers == "total" or not is_shipped(metric)):
-            return True
-    return False
-
-
-def search_values(metrics: list[Metric], run: Run, baseline: Run) -> ByPart:
-    """Return the baseline's own values plus a run's differences from it over their common periods.
-
-    These periods vary with the run, so the values over them would not rank two runs as a comparison does. The result
-    does. The difference in a time average is spread over the baseline's time, so that a slow run cannot dilute it.
-    """
-    extended, own = with_common_periods([baseline, run])
-    values = _defined(metrics, RunTables(own))
-    if longest_run(extended).t_end_us == baseline.t_end_us:
-        return values
-    alone = _defined(metrics, RunTables(baseline))
-    beside = _defined(metrics, RunTables(extended))
-    common_us, baseline_us = (sum(end - begin for begin, end in common_periods(one)) for one in (own, baseline))
-    averages = {metric.name for metric in metrics if metric.is_time_average and baseline_us}
-    for key in values.keys() & alone.keys() & beside.keys():
-        stretch = common_us / baseline_us if key[0] in averages else 1
-        values[key] = alone[key] + stretch * (values[key] - beside[key])
-    return values
+    def require_bounded_values(self, baseline: str, where: str) -> None:
+        """Raise InputError if a bound's metric has no value under the baseline, since it would check nothing."""
+        records = [record for (policy, _), record in self.records.by_cell.items() if policy == baseline]
+        for limit in (limit for limit in self._limits.stated if limit.bound is not None):
+            readings = (run.readings.get(limit.key) for record in records for run in record.by_seed.values())
+            if not any(reading and reading.values for reading in readings):
+                problem = f"the metric {limit.metric.name} has no value under the baseline, so it cannot be limited"
+                raise InputError(problem, where=where, hint="remove the limit, or name a metric that this workload has")
 
 
 def _defined(metrics: Iterable[Metric], tables: RunTables) -> ByPart:
-    values = {(metric.name, part): value for metric in metrics for part, value in metric(tables).items()}
-    return {key: value for key, value in values.items() if not math.isnan(value)}
+    return {(metric.name, part): value for metric in metrics for part, value in metric.defined(tables).items()}

@@ -9,12 +9,10 @@ from statistics import fmean
 from typing import Any, NamedTuple
 
 from ksched.common.result_directory.layout import PANEL
-from ksched.report.analysis.eligibility import Eligibility, gaps_to_others
 from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.means import Key, Values
 from ksched.report.analysis.rules import lacked_inputs
 from ksched.report.analysis.ties import is_tie
-from ksched.report.analysis.work import summarized
 from ksched.report.data.results import POLICY_AXIS, Results
 from ksched.report.metrics.registry import Metric
 
@@ -87,13 +85,17 @@ def stored_ranking(results: Results) -> Ranking | None:
 
 
 def rank(results: Results, members: Sequence[str], metric: Metric, part: str) -> Ranking:
-    """Rank members in a part of a metric, or in all its parts. The first member sets the rules, and wins a tie."""
+    """Rank members in a part of a metric, or in all its parts. The first member sets the rules, and wins a tie.
+
+    No limit applies: the rival is the best in the metric among those that keep the rules and do the work.
+    """
     grid = Grid(results, {POLICY_AXIS: members[0]})
     values = Values([metric])
     values.add(grid)
     means = values.means()
-    work = values.work_by_policy()
     uninformed = {run.axes[POLICY_AXIS] for run in results.finished if lacked_inputs(run)}
+
+    faults_by_policy = _faults(values, members, metric)
 
     def standing(policy: str, part: str) -> Standing:
         value = fmean(means.get(Key(workload, policy, metric.name, part), math.nan) for workload in grid.workloads)
@@ -103,25 +105,26 @@ def rank(results: Results, members: Sequence[str], metric: Metric, part: str) ->
             return Standing(policy, part, None, "has no value")
         if policy in uninformed:
             return Standing(policy, part, value, "lacks an input")
-        others = [name for name in grid.policies if name != policy]
-        checks = {name: values.eligibility(policy, name, metric, part, work) for name in others}
-        faults = list(filter(None, (fault(policy, workload, checks) for workload in grid.workloads)))
+        faults = list(faults_by_policy.get(policy, {}).values())
         # As in the summary of a grid, a policy may win unless it is barred in most settings.
         return Standing(policy, part, value, faults[0] if 2 * len(faults) > len(grid.workloads) else "")
-
-    def fault(policy: str, workload: str, checks: Mapping[str, Mapping[str, Eligibility]]) -> str:
-        summaries = summarized({name: work[name].get(workload, {}) for name in grid.policies})
-        gaps = gaps_to_others(policy, summaries, metric.name)
-        own = {name: by_workload[workload] for name, by_workload in checks.items()}
-        if gap := next(filter(None, [*gaps.values(), *(check.idling for check in own.values())]), None):
-            return gap.fault
-        return own.get(members[0], Eligibility()).conflict
 
     standings: list[Standing] = []
     for name in [part] if part else dict.fromkeys(key.part for key in means):
         unordered = [standing(policy, name) for policy in members]
         standings += sorted(unordered, key=cmp_to_key(partial(_compare, metric)))
     return Ranking(metric.name, tuple(standings))
+
+
+def _faults(values: Values, members: Sequence[str], metric: Metric) -> dict[str, dict[str, str]]:
+    """State, by member and workload, a gap to the first member, or else less work than another."""
+    faults: dict[str, dict[str, str]] = {}
+    for policy in members[1:]:
+        for workload, gap in values.gaps(policy, members[0], metric).items():
+            faults.setdefault(policy, {})[workload] = gap.fault(policy, members[0])
+    for (policy, workload), (other, gap) in values.gaps_in_work(members, metric).items():
+        faults.setdefault(policy, {}).setdefault(workload, gap.fault(policy, other))
+    return faults
 
 
 def _compare(metric: Metric, one: Standing, other: Standing) -> int:

@@ -11,7 +11,7 @@ import os
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import pandas as pd
 
@@ -20,8 +20,10 @@ from ksched.common.result_directory.consent import code_named_by, may_run
 from ksched.common.result_directory.moved_files import moved_file
 from ksched.errors import InputError, nearest
 from ksched.question import Question, TraceTraits, choose_question, workload_of
+from ksched.report.analysis.limits import BOUNDS, TOLERANCES, Limits, limit_table
 from ksched.report.analysis.stored_question import earlier_metrics
-from ksched.report.data.results import Results, Run
+from ksched.report.data.opening import chosen_keys
+from ksched.report.data.results import Results, Run, RunTables
 from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric, is_shipped
 
 Key = tuple[str, str]
@@ -107,7 +109,35 @@ def _written(results: Results) -> dict[str, list[object]]:
     for key, texts in written.items():
         if not isinstance(texts, list):
             raise InputError("expected a list of metrics", where=results.where(key))
+    written["metrics"] = [*written["metrics"], *limited_references(results.experiment)]
     return {key: [_relocated(text, results) for text in texts] for key, texts in written.items()}
+
+
+def limited_references(keys: Mapping[str, Any]) -> list[str]:
+    """List the references of the metrics that an experiment's limits name by their file or module."""
+    texts = (text for key in (TOLERANCES, BOUNDS) for text in keys.get(key) or ())
+    references = (match["reference"] for match in map(_REFERENCE.fullmatch, texts) if match)
+    return [reference for reference in dict.fromkeys(references) if reference not in (keys.get("metrics") or ())]
+
+
+def limits_of(results: Results, known: Mapping[str, Metric]) -> Limits:
+    """Build the table of limits of some results. A limit whose metric is not available stays, and is never met."""
+
+    def resolve(text: str, key: str) -> tuple[Metric, str]:
+        try:
+            with code_named_by(results.directory, results._run_code):
+                named = [_relocated(text, results)]
+                metrics, (name,) = resolve_metrics((), named, own_metrics(known), folder=results.origin)
+        except InputError:
+            return Metric(text, text, "", "lower", _unavailable, term=text), ""
+        metric, _, part = name.partition(".")
+        return metrics[metric], part
+
+    return limit_table(results.experiment, known, resolve)
+
+
+def _unavailable(run: RunTables) -> float:
+    raise LookupError("its code is not available")
 
 
 def _relocated(text: object, results: Results) -> object:
@@ -143,7 +173,7 @@ def own_metrics(known: Mapping[str, Metric]) -> list[Metric]:
 
 def chosen_metrics(results: Results) -> tuple[str, ...]:
     """Return the experiment's primary metrics if ksched chose them, and otherwise none."""
-    if any(choice["key"] == "primary" for choice in results.plan.get("choices", ())):
+    if "primary" in chosen_keys(results.plan):
         return tuple(results.experiment.get("primary") or results.plan.get("asks", ()))
     return ()
 

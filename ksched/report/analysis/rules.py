@@ -5,7 +5,6 @@ See docs/reference/rules/eligibility.md. Results of every release are checked, a
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
@@ -15,6 +14,7 @@ import pandas as pd
 
 from ksched.common.accounting import states
 from ksched.common.accounting.names import ADMISSION, CONSTRAINTS, GANGS, GPU_DEVICES, QUOTAS, TOPOLOGY
+from ksched.report.analysis.diagnosis import suspensions
 from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.job_classes import positions
 from ksched.report.data.results import Run, RunTables, is_among
@@ -30,15 +30,10 @@ INPUT_ADVICE = {
     "round trips": "give --round-trips or the key `traffic.round_trips`",
 }
 """How to get usage and calls. A run stores the remedies for the other inputs that its policy lacked."""
-DIFFERENT_RULES = f"preempted under different rules: set {KEY}"
-"""The note of a comparison that this makes incomparable."""
-EVICTION_KEY = "on_eviction"
-DIFFERENT_MOVES = f"were charged differently for moves: set autoscaling.{EVICTION_KEY} and {KEY} to the same value"
+EVICTION_KEY = "autoscaling.on_eviction"
 HANDOVER = "handoverSeconds"
 """An argument of the plugin Kueue. It models a delay of the cluster, so no policy may gain by its own value."""
-DIFFERENT_HANDOVERS = f"ran under different rules: give them the same {HANDOVER}"
-BROKE_A_RULE = "broke a rule"
-_STOPS = ("suspend", "migrate", "resize")
+_STOPS = frozenset({"suspend", "migrate", "resize"})
 _SELECTORS = ("kind", "queue", "labels")
 _GRACE_US = 60e6
 """The time that a cluster gets to bind or stop the rest of a gang. It is Coscheduling's default timeout."""
@@ -56,22 +51,42 @@ class Violation(NamedTuple):
     rule: str
     evidence: str
 
-    @property
-    def fault(self) -> str:
-        """What the policy did, in a few words."""
-        return BROKE_A_RULE
-
-    def against(self, other: str) -> str:
-        """Say what the policy did, compared with another."""
-        return f"{self.fault} that {other} kept"
+    def fault(self, policy: str, other: str) -> str:
+        """Say what a policy did."""
+        return f"{policy} broke a rule on {self.rule} that {other} kept"
 
     @property
     def advice(self) -> str:
         """The key that lets the policy win."""
         return f"`studies: [{self.rule}]` allows that"
 
-    def __str__(self) -> str:
-        return f"{self.evidence}; {self.advice}"
+
+class Conflict(NamedTuple):
+    """Why a comparison of two policies would not measure their decisions, so that neither can win."""
+
+    problem: str
+    evidence: str
+    advice: str
+
+    def fault(self, policy: str, other: str) -> str:
+        """Say how the two ran."""
+        return f"{policy} and {other} {self.problem}"
+
+
+_OTHER_RULES = "ran under different rules"
+_PRICED_APART = {
+    KEY: Conflict(_OTHER_RULES, "suspended jobs kept their work, while preempted jobs lost it", f"set `{KEY}`"),
+    EVICTION_KEY: Conflict(
+        _OTHER_RULES,
+        "a move by a job policy and an eviction do not cost the same",
+        f"give `{EVICTION_KEY}` and `{KEY}` the same value",
+    ),
+}
+_UNPRICED_SUSPENSIONS = Conflict(
+    "cannot be compared yet",
+    "one suspends jobs, which start over, since ksched chose that for preempted jobs",
+    f"set `{KEY}` to `resume` or `restart`",
+)
 
 
 class MissingInput(NamedTuple):
@@ -88,72 +103,43 @@ class Quotas(NamedTuple):
 
     limits: pd.DataFrame
     jobs: pd.DataFrame
-
-
-class Moves(NamedTuple):
-    """What became of moved jobs: ``resume`` if all kept their work, ``restart`` if some lost work, else empty.
-
-    Attributes:
-        settings: The keys that price a move. Runs that differ in them were meant to.
-        planned: The fate of those that a job policy moved.
-        evicted: The fate of those that an autoscaler or the descheduler evicted.
-    """
-
-    settings: str = ""
-    planned: str = ""
-    evicted: str = ""
-
-    @property
-    def fates(self) -> frozenset[str]:
-        """The fates that occurred."""
-        return frozenset({self.planned, self.evicted} - {""})
-
-    def merged(self, other: Moves) -> Moves:
-        """Add the moves of another replicate."""
-        return Moves(other.settings, _worse(self.planned, other.planned), _worse(self.evicted, other.evicted))
-
-
-def _worse(a: str, b: str) -> str:
-    return "restart" if "restart" in (a, b) else a or b
+    run_id: str
+    """The run that recorded them."""
 
 
 class Rules(NamedTuple):
     """The rules under which a policy ran.
 
     Attributes:
-        settings: The keys that price a preemption. Runs that differ in them were meant to.
-        victims: What became of preempted pods: ``resume``, ``restart`` or both. Empty if the experiment decided it.
+        violations: The rules that it broke, except those that the experiment studies.
+        lacked: The inputs that it read, and that the replay did not have.
+        stops: The keys under which its job policy stopped jobs at another cost than the cluster's own interruptions.
+        victims: Those of these keys under which the cluster interrupted its jobs.
+        has_unpriced_suspensions: Whether its suspended jobs started over, although the user did not ask for that.
         splits_gpu_shares: Whether a share of a GPU could be spread over devices; None if no pod asked for one.
         handover_s: The time until freed quota reaches a waiting job; None if no plugin models it.
-        violations: The rules that it broke, except those that the experiment studies.
-        moves: What became of moved jobs. Empty if the experiment has one rule for all moves.
-        lacked: The inputs that it read, and that the replay did not have.
     """
 
-    settings: str = ""
+    violations: tuple[Violation, ...] = ()
+    lacked: frozenset[str] = frozenset()
+    stops: frozenset[str] = frozenset()
     victims: frozenset[str] = frozenset()
+    has_unpriced_suspensions: bool = False
     splits_gpu_shares: bool | None = None
     handover_s: float | None = None
-    violations: tuple[Violation, ...] = ()
-    moves: Moves = Moves()
-    lacked: frozenset[str] = frozenset()
 
 
 def rules_of(run: RunTables, quotas: Quotas | None = None) -> Rules:
     """Read the rules that applied in a run, and check it against the workload's rules and these ``quotas``."""
-    cluster = run.run.config.get("cluster") or {}
-    overheads, checkpoints = cluster.get("job_overheads"), (cluster.get("faults") or {}).get("checkpoints") or ()
-    is_uniform = KEY in cluster or (overheads is None and any(map(_covers_all_jobs, checkpoints)))
-    victims = frozenset() if is_uniform else _victims(run, has_overheads=overheads is not None)
-    settings = json.dumps([overheads, checkpoints], sort_keys=True)
+    stops, victims = _interruptions(run)
     return Rules(
-        settings,
+        _violations(run, quotas),
+        frozenset(lacked_inputs(run.run)),
+        stops,
         victims,
+        _has_unpriced_suspensions(run),
         _splits_gpu_shares(run),
         _handover_s(run),
-        _violations(run, quotas),
-        _moves(run),
-        frozenset(lacked_inputs(run.run)),
     )
 
 
@@ -176,41 +162,31 @@ def combined(runs: Iterable[Rules]) -> Rules:
             lacked = (merged.lacked & rules.lacked) | lacked.intersection(INPUT_ADVICE)
         splits = merged.splits_gpu_shares if rules.splits_gpu_shares is None else rules.splits_gpu_shares
         merged = Rules(
-            rules.settings,
+            merged.violations + rules.violations,
+            lacked,
+            merged.stops | rules.stops,
             merged.victims | rules.victims,
+            merged.has_unpriced_suspensions or rules.has_unpriced_suspensions,
             splits,
             rules.handover_s,
-            merged.violations + rules.violations,
-            merged.moves.merged(rules.moves),
-            lacked,
         )
     return merged
 
 
-def preempt_differently(a: Rules, b: Rules) -> bool:
-    """Test whether both sides preempted, and their victims fared differently under the same settings."""
-    return a.settings == b.settings and bool(a.victims and b.victims) and a.victims != b.victims
-
-
-def move_differently(a: Rules, b: Rules) -> bool:
-    """Test whether the jobs that one side's policy moved fared differently from those evicted on the other side."""
-    if a.moves.settings != b.moves.settings or a.moves.fates == b.moves.fates:
-        return False
-    return {"resume", "restart"} in ({a.moves.planned, b.moves.evicted}, {b.moves.planned, a.moves.evicted})
-
-
-def difference_in_rules(a: Rules, b: Rules) -> str:
-    """Return the note that says why two sides' rules make them incomparable; empty if they do not."""
-    if lacked := a.lacked | b.lacked:
-        inputs = " and ".join(sorted(lacked)) if lacked.issubset(INPUT_ADVICE) else "an input"
-        return f"were not both replayed as written: one reads {inputs} that the replay lacks"
-    if preempt_differently(a, b):
-        return DIFFERENT_RULES
-    if move_differently(a, b):
-        return DIFFERENT_MOVES
-    if None not in (a.handover_s, b.handover_s) and a.handover_s != b.handover_s:
-        return DIFFERENT_HANDOVERS
-    return ""
+def conflict_between(own: Rules, other: Rules) -> Conflict | None:
+    """Return why neither of two policies can win, whatever their values are."""
+    if lacked := own.lacked | other.lacked:
+        evidence = f"one reads what the replay lacks: {', '.join(sorted(lacked))}"
+        return Conflict("were not both replayed as written", evidence, "give the workload that input")
+    if own.has_unpriced_suspensions or other.has_unpriced_suspensions:
+        return _UNPRICED_SUSPENSIONS
+    # If each has both kinds of interruptions, neither has an advantage.
+    for key in sorted((own.stops & other.victims) ^ (other.stops & own.victims)):
+        return _PRICED_APART[key]
+    if None not in (own.handover_s, other.handover_s) and own.handover_s != other.handover_s:
+        evidence = f"freed quota reaches a waiting job after {own.handover_s:g} s or {other.handover_s:g} s"
+        return Conflict(_OTHER_RULES, evidence, f"give both the same `{HANDOVER}`")
+    return None
 
 
 def _handover_s(run: RunTables) -> float | None:
@@ -220,67 +196,70 @@ def _handover_s(run: RunTables) -> float | None:
     return min((float(value) for value in values if isinstance(value, int | float)), default=None)
 
 
-def _covers_all_jobs(checkpoints: Mapping[str, Any]) -> bool:
-    return checkpoints.get("share", 1) == 1 and not any(map(checkpoints.get, _SELECTORS))
+def _checkpoints(cluster: Mapping[str, Any]) -> Sequence[Mapping[str, Any]]:
+    return (cluster.get("faults") or {}).get("checkpoints") or ()
 
 
-def _victims(run: RunTables, *, has_overheads: bool) -> frozenset[str]:
-    is_preempted = columns_of(run, "pods").is_in("outcome", ["preempted"])
-    if not run.run.pending_time_meaningful or not is_preempted.any():
-        return frozenset()
-    pods = run.pods[is_preempted]
-    # A service has no work to lose.
-    pods = pods[pods["job"].isin(run.replicas["job"][run.replicas["nominal_s"].notna()])]
-    useful, wasted = (pods[name].to_numpy(dtype=np.float64, na_value=0) > 0 for name in ("useful_s", "wasted_s"))
-    # Overheads are wasted work too, but with them every job that a job policy stops resumes.
-    resumed = _stopped_by_job_policy(run, pods, _STOPS) & (useful | wasted if has_overheads else useful & ~wasted)
-    return frozenset(rule for rule, some in (("resume", resumed), ("restart", wasted & ~resumed)) if some.any())
+def _checkpoints_all_jobs(cluster: Mapping[str, Any]) -> bool:
+    return any(rule.get("share", 1) == 1 and not any(map(rule.get, _SELECTORS)) for rule in _checkpoints(cluster))
 
 
-def _moves(run: RunTables) -> Moves:
+def _has_unpriced_suspensions(run: RunTables) -> bool:
     cluster = run.run.config.get("cluster") or {}
-    autoscaling = cluster.get("autoscaling") or {}
-    rule = cluster.get(KEY)
-    if not run.run.pending_time_meaningful or (rule is not None and rule == autoscaling.get(EVICTION_KEY)):
-        return Moves()
-    overheads = cluster.get("job_overheads") or {}
-    checkpoints = (cluster.get("faults") or {}).get("checkpoints") or ()
-    settings = json.dumps([rule, overheads, checkpoints], sort_keys=True)
-    is_stopped = columns_of(run, "pods").is_in("outcome", ["preempted", "evicted"])
-    if not is_stopped.any():
-        return Moves(settings)
-    pods = run.pods[is_stopped]
-    # A service has no work to lose.
-    pods = pods[pods["job"].isin(run.replicas["job"][run.replicas["nominal_s"].notna()])]
-    overhead_s = max([0, *overheads.values(), *(entry.get("restart", 0) for entry in checkpoints)]) / SECOND
-    preempted = pods[pods["outcome"] == "preempted"]
-    planned = _fate(preempted[_stopped_by_job_policy(run, preempted, ["migrate"])], overhead_s)
-    if not any(map(autoscaling.get, ("scaler", "recorded", "descheduler"))):  # a recorded scale-down is input
-        return Moves(settings, planned)
-    evicted = pods[pods["reason"].isin(states.MOVES)]
-    return Moves(settings, planned, _fate(evicted, overhead_s))
+    if f"cluster.{KEY}" not in run.run._chosen_keys or cluster.get(KEY) != "restart":
+        return False
+    # With checkpoints, the user has stated what a job that is stopped loses.
+    return not _checkpoints_all_jobs(cluster) and _suspends_by_choice(run)
 
 
-def _fate(pods: pd.DataFrame, overhead_s: float) -> str:
-    """Say whether interrupted pods lost work. An attempt that keeps it wastes at most the overhead of its start."""
-    if (pods["wasted_s"] > overhead_s).any():
-        return "restart"
-    return "resume" if (pods["useful_s"] > 0).any() else ""
+def _suspends_by_choice(run: RunTables) -> bool:
+    """Return whether a job policy suspended a job while none of a higher priority waited. The cluster would not."""
+    events = suspensions(run.run)
+    if not len(events):
+        return False
+    pods = run.pods
+    priorities = pods.groupby(pods["job"].astype(str))["priority"].max()
+    for priority, times in events["t_us"].groupby(events["job"].astype(str).map(priorities)):
+        higher = pods[pods["priority"] > priority]
+        arrived = np.searchsorted(np.sort(_times(higher["t_create_us"])), times, side="right")
+        placed = np.searchsorted(np.sort(_times(higher["t_scheduled_us"])), times, side="left")
+        if (arrived == placed).any():
+            return True
+    return False
 
 
-def _stopped_by_job_policy(run: RunTables, pods: pd.DataFrame, actions: Sequence[str]) -> Any:
-    """Mark the pods whose job a job policy stopped by one of these actions while they had a node."""
+def _interruptions(run: RunTables) -> tuple[frozenset[str], frozenset[str]]:
+    """Return ``stops`` and ``victims`` of :class:`Rules`. Both are empty if every interruption has the same cost."""
+    pods = columns_of(run, "pods")
+    if not run.run.pending_time_meaningful or not pods.is_in("outcome", ["preempted", "evicted"]).any():
+        return frozenset(), frozenset()
+    cluster = run.run.config.get("cluster") or {}
     events = run.optional("job_events")
-    if events is None:
-        return np.zeros(len(pods), dtype=np.bool_)
-    events = events[events["action"].isin(actions)]
-    stops = pd.DataFrame({"job": events["job"].astype(str), "stop": events["t_us"].astype(np.int64)})
-    begins = pods["t_scheduled_us"].to_numpy(dtype=np.int64, na_value=0)
-    ends = pods["t_end_us"].to_numpy(dtype=np.int64, na_value=run.run.t_end_us)
-    stays = pd.DataFrame({"job": pods["job"].astype(str).to_numpy(), "end": ends}).astype({"job": stops["job"].dtype})
-    stays = stays.sort_values("end")
-    latest = pd.merge_asof(stays, stops.sort_values("stop"), left_on="end", right_on="stop", by="job")["stop"]
-    return latest.set_axis(stays.index).sort_index().to_numpy(dtype=np.float64) >= begins
+    actions = set() if events is None else set(events["action"])
+    # A service has no work to lose.
+    is_batch = np.append(columns_of(run, "replicas").is_known("nominal_s"), False)[run.replica_rows]
+    stops = set()
+    victims = set()
+
+    overheads = cluster.get("job_overheads")
+    if KEY not in cluster and (overheads is not None or not _checkpoints_all_jobs(cluster)):
+        is_preempted = is_batch & pods.is_in("outcome", ["preempted"])
+        # An attempt that keeps its work wastes at most the overhead of its start.
+        overhead_ns = max([0, *(overheads or {}).values(), *(rule.get("restart", 0) for rule in _checkpoints(cluster))])
+        lost_work = pods.floats("wasted_s") > overhead_ns / SECOND
+        if actions & _STOPS and (is_preempted & ~lost_work & (pods.floats("useful_s") > 0)).any():
+            stops.add(KEY)
+        if (is_preempted & lost_work).any():
+            victims.add(KEY)
+
+    autoscaling = cluster.get("autoscaling") or {}
+    if cluster.get(KEY, "resume") != (autoscaling.get("on_eviction") or "restart"):
+        if "migrate" in actions:
+            stops.add(EVICTION_KEY)
+        has_evictor = any(map(autoscaling.get, ("scaler", "recorded", "descheduler")))  # a recorded scale-down is input
+        if has_evictor and (is_batch & pods.is_in("reason", states.MOVES)).any():
+            victims.add(EVICTION_KEY)
+    return frozenset(stops), frozenset(victims)
 
 
 def _splits_gpu_shares(run: RunTables) -> bool | None:
@@ -302,11 +281,6 @@ def _splits_gpu_shares(run: RunTables) -> bool | None:
 def studied_rules(run: Run) -> list[str]:
     """Return the rules that the experiment allows its policies to break."""
     return list(run.experiment.get("studies") or ())
-
-
-def has_rule_tables(run: Run) -> bool:
-    """Return whether a run has a table from which violations are found."""
-    return any(table in run.counts for table in ("groups", "violations", "refusals", "quotas"))
 
 
 def broken_rule(own: Rules, other: Rules) -> Violation | None:
@@ -346,7 +320,7 @@ def quotas_of(run: RunTables) -> Quotas | None:
     """Return the quotas of a run, if it has recorded any."""
     limits = run.optional("quotas")
     jobs = run.optional("job_queues")
-    return None if limits is None or jobs is None else Quotas(limits, jobs)
+    return None if limits is None or jobs is None else Quotas(limits, jobs, run.run.run_id)
 
 
 def _exceeded_quota(run: RunTables, quotas: Quotas) -> Iterator[Violation]:

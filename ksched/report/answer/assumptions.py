@@ -15,7 +15,7 @@ from ksched.common.result_directory.layout import CELL
 from ksched.question import IN_USE, NODES_IN_USE, SNAPSHOT, TRAFFIC, autoscaling_of, goal_of, has_node_groups
 from ksched.report.analysis.advantages import foresight
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.analysis.diagnosis import count_suspensions
+from ksched.report.analysis.diagnosis import suspensions
 from ksched.report.analysis.power_model import PowerModel, power_model
 from ksched.report.analysis.recorded import MATCHING_SHARE, mismatches
 from ksched.report.answer.record import (
@@ -28,13 +28,13 @@ from ksched.report.answer.record import (
     Rollout,
 )
 from ksched.report.data.billing import window_end_us
-from ksched.report.data.counting import longest_run, planned_end_us
+from ksched.report.data.counting import planned_end_us
 from ksched.report.data.given_cluster import is_bought
 from ksched.report.data.power import energy_periods
 from ksched.report.data.results import Run, RunTables
 from ksched.report.data.weighed_nodes import described_nodes, recorded
 from ksched.report.data.windows import horizon_us
-from ksched.report.metrics.energy import OVER_COMMON_PERIOD
+from ksched.report.metrics.energy import SUMS_OF_POWER
 from ksched.units import SECOND, US_PER_HOUR
 
 _NOTICEABLE_SHARE = 0.1
@@ -101,15 +101,15 @@ def _power_model(comparison: Comparison) -> PowerModel | None:
 
 def energy_period(comparison: Comparison, rows: Sequence[MetricColumn]) -> EnergyPeriod | None:
     """Describe the time over which some of the ``rows`` sum power; None if none does."""
-    nouns = tuple(comparison.metrics[row.metric].noun() for row in rows if row.metric in OVER_COMMON_PERIOD)
+    nouns = tuple(comparison.metrics[row.metric].noun() for row in rows if row.metric in SUMS_OF_POWER)
     if not nouns:
         return None
     runs = list(_all_runs(comparison))
-    if all(energy_periods(run) != [(0, longest_run(run).t_end_us)] for run in runs):
+    if all(energy_periods(run) != [(0, run.t_end_us)] for run in runs):
         return EnergyPeriod(nouns, "window")
-    if any(run.t_end_us == horizon_us(run) for run in runs):
+    if all(run.t_end_us == horizon_us(run) for run in runs):
         return EnergyPeriod(nouns, "horizon")
-    return EnergyPeriod(nouns, "slowest")
+    return EnergyPeriod(nouns, "own end")
 
 
 def _rollout(comparison: Comparison, findings: Sequence[Finding]) -> Rollout | None:
@@ -272,7 +272,7 @@ def _suspension_costs_s(comparison: Comparison) -> tuple[float, ...]:
     costs_s = set()
     for run in _all_runs(comparison):
         cluster = run.config.get("cluster") or {}
-        if "job_events" in run.counts and cluster.get("on_preemption") != "restart" and count_suspensions(run):
+        if cluster.get("on_preemption") != "restart" and len(suspensions(run)):
             costs_s.add((cluster.get("job_overheads") or {}).get("suspend", 0) / SECOND)
     return tuple(sorted(costs_s))
 

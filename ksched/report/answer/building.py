@@ -9,13 +9,14 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from ksched.common import features
-from ksched.question import FILL, WAITS, WHOLE_BILLS
-from ksched.report.analysis.comparison import INCOMPARABLE, Comparison
-from ksched.report.analysis.conflicts import has_nothing_to_judge, lacks_input, missing_inputs, rule_conflict
+from ksched.question import FILL, IDLE, WAITS, WHOLE_BILLS
+from ksched.report.analysis.comparison import Comparison, gap_between
+from ksched.report.analysis.conflicts import has_nothing_to_judge, lacks_input, missing_inputs
 from ksched.report.analysis.grid import labelled
+from ksched.report.analysis.judge import COUNTS_OF_JOBS, Gap, Shortfall, harmed_services
 from ksched.report.analysis.panel import stored_ranking
 from ksched.report.analysis.risks import Harm, risk_metrics
-from ksched.report.analysis.work import COUNTS_OF_JOBS, harmed_services
+from ksched.report.analysis.rules import Conflict
 from ksched.report.answer.assumptions import assumptions_of
 from ksched.report.answer.columns import (
     answer_column,
@@ -23,13 +24,13 @@ from ksched.report.answer.columns import (
     columns_of,
 )
 from ksched.report.answer.crossings import curves_of
-from ksched.report.answer.differences import from_baseline, from_rival, recorded_value, value_placed_again, with_own_end
+from ksched.report.answer.differences import from_baseline, from_rival, recorded_value, value_placed_again
 from ksched.report.answer.grid_estimates import GridEstimates, withdrawn
 from ksched.report.answer.guardrails import largest_gain, regressions, summary_rows, trade_off_metrics
 from ksched.report.answer.leaders import (
     focused_policies,
     gains,
-    gaps_beside,
+    is_unfit,
     overtakers,
     standings,
 )
@@ -44,6 +45,7 @@ from ksched.report.answer.record import (
     Significance,
 )
 from ksched.report.answer.selection import best_of, by_swept_policy, costs_against
+from ksched.report.answer.validity import cannot_separate, collect_warnings
 from ksched.report.data.results import POLICY_AXIS, SEED_AXIS
 from ksched.report.page.numbers import listed
 
@@ -78,7 +80,7 @@ def build_answer(comparison: Comparison) -> Answer:
     rows = tuple(summary_rows(comparison, column))
     is_grid = bool(findings) and len(comparison.workloads) > 1
     panel = _panel_of(comparison, column, estimates)
-    return Answer(
+    answer = Answer(
         column,
         comparison.baseline,
         {workload: workload_title(comparison, workload) for workload in comparison.workloads},
@@ -87,7 +89,7 @@ def build_answer(comparison: Comparison) -> Answer:
         is_baseline_best=bool(findings) and not is_study and _is_baseline_best(comparison, column),
         obstacle=obstacle,
         details=details,
-        bars=tuple(_bars(comparison, column)),
+        bars=tuple(_bars(comparison, column, subjects)),
         refusals=comparison.refusals,
         leading=estimates.leading() if is_grid else (),
         assumptions=assumptions_of(comparison, column, findings, rows),
@@ -106,6 +108,7 @@ def build_answer(comparison: Comparison) -> Answer:
         panel_cell=panel.part,
         panel_ties=panel.ties,
     )
+    return replace(answer, warnings=tuple(collect_warnings(comparison, answer)))
 
 
 def _with_gains(
@@ -144,9 +147,9 @@ def _panel_of(comparison: Comparison, column: MetricColumn, estimates: GridEstim
     leaders = ranking.leaders(comparison.metrics[column.metric], column.part)
     if len(leaders) > 1:
         return _Panel(len(members), ties=tuple(leaders))
-    # The summary compares the jobs that both policies completed, and periods that depend on its own policies.
-    shown = [policy for policy in comparison.policies if policy in members and not estimates.is_barred(policy)]
-    if not leaders or estimates.best_first(shown)[:1] != leaders:
+    # The summary compares the jobs that both policies completed.
+    shown = [policy for policy in comparison.policies if policy in members]
+    if not leaders or estimates.best_first(shown, is_unfit)[:1] != leaders:
         return _Panel(len(members))
     return _Panel(len(members), best=leaders[0])
 
@@ -156,7 +159,7 @@ def _grid_results(
 ) -> Iterator[GridResult]:
     """Compare each policy of the summary with the baseline, and one under study with the best of the others too."""
     baseline = comparison.baseline
-    rivals = estimates.best_first([name for name in comparison.policies[1:] if name not in studied])
+    rivals = estimates.best_first([name for name in comparison.policies[1:] if name not in studied], is_unfit)
     for policy in dict.fromkeys(finding.result.policy for finding in findings):
         own = [finding for finding in findings if finding.result.policy == policy]
         # The best of several policies or variants has had several chances.
@@ -167,14 +170,14 @@ def _grid_results(
             continue
         results = [_without_winner(result) if any(finding.opposite for finding in own) else result]
         if studied and rivals and result.difference.metric.better != "none":
-            pairs = [(variant, rival) for variant in variants for rival in rivals]
+            # Choosing the best rival works against a win, but in favour of a loss.
+            is_behind = estimates.gain(policy) < estimates.gain(rivals[0])
+            pairs = [(variant, rival) for variant in variants for rival in (rivals if is_behind else rivals[:1])]
             results += filter(None, [estimates.result((policy, rivals[0]), pairs, tests)])
-            is_stronger = estimates.gain(rivals[0]) > 0 and not estimates.is_barred(rivals[0])
+            is_stronger = estimates.gain(rivals[0]) > 0 and not estimates.is_barred(rivals[0], is_unfit)
             if is_stronger and not result.difference.is_worse:
                 results.reverse()
-        for result in results:
-            workloads = [cell.workload for cell in result.cells]
-            yield result._replace(difference=with_own_end(comparison, result.difference, workloads))
+        yield from results
 
 
 def _without_winner(result: GridResult) -> GridResult:
@@ -201,12 +204,6 @@ def workload_title(comparison: Comparison, workload: str) -> str:
     return workload if axis == "workload" else labelled(axis, workload)
 
 
-def cannot_separate(comparison: Comparison, workload: str | None = None) -> bool:
-    """Test whether every compared figure (of a workload) is equal under all policies in every pair."""
-    rows = comparison.frame if workload is None else comparison.frame[comparison.frame["workload"] == workload]
-    return bool(len(rows)) and bool((rows["verdict"] == "equal").all())
-
-
 def _obstacle(comparison: Comparison, column: MetricColumn) -> tuple[Obstacle | None, str]:
     if comparison.declared and not comparison.primary and not comparison.refusals:
         return Obstacle.NO_VALUE, listed(comparison.question.metrics)
@@ -216,8 +213,6 @@ def _obstacle(comparison: Comparison, column: MetricColumn) -> tuple[Obstacle | 
         return Obstacle.NO_PAIRS, ""
     if all(has_nothing_to_judge(comparison, workload) for workload in comparison.workloads):
         return Obstacle.MISSING_INPUT, ""
-    if conflict := rule_conflict(comparison):
-        return Obstacle.OTHER_RULES, conflict
     differences = [from_baseline(comparison, *cell, column) for cell in cells_of(comparison)]
     if not any(differences):
         return Obstacle.UNDEFINED, comparison.metrics[column.metric].noun(column.part)
@@ -251,19 +246,19 @@ def _is_baseline_best(comparison: Comparison, column: MetricColumn) -> bool:
         return False
     baseline = comparison.baseline
     for workload in comparison.workloads:
-        if gaps_beside(comparison, baseline, workload, column) or has_nothing_to_judge(comparison, workload):
+        if has_nothing_to_judge(comparison, workload):
             return False
         if overtakers(comparison, workload, column, baseline, comparison.policies[1:]):
             return False
         for policy, gain in gains(comparison, workload, column).items():
-            if gain > 0 and not gaps_beside(comparison, policy, workload, column):
-                return False
             result = from_baseline(comparison, policy, workload, column)
-            if result is None:
-                continue
-            if _opposite(comparison, result) or _contrary_bill(comparison, result):
+            assert result is not None
+            # A policy is ahead unless it is barred, and the baseline only if it is not.
+            if (gain > 0) == result.is_comparable and not result.is_zero:
                 return False
-            if with_own_end(comparison, result).own_end:
+            if result.bar and isinstance(result.bar.gap, Conflict):
+                return False
+            if _opposite(comparison, result) or _contrary_bill(comparison, result):
                 return False
     return True
 
@@ -279,15 +274,15 @@ def _finding(comparison: Comparison, result: Difference, costs: tuple[Difference
         beats_baseline = not replace(result, value=rival.other_value).is_worse
         # The sentence on the best variant compares it with the others.
         is_variant = len(by_swept_policy(comparison, [result.policy, rival.other])) == 1 and bool(comparison.variants)
-        if rival.verdict in ("better", INCOMPARABLE) or not beats_baseline or is_variant:
+        if rival.verdict == "better" or not rival.is_comparable or not beats_baseline or is_variant:
             rival = None
     rival_costs = []
     if rival and not rival.is_worse:
         rival_costs = costs_against(comparison, result.policy, rival.other, result.workload, result.column)
     return Finding(
-        with_own_end(comparison, result),
+        result,
         costs,
-        rival and with_own_end(comparison, rival),
+        rival,
         is_offset,
         _outlasts_periods(comparison, result),
         _opposite(comparison, result),
@@ -308,7 +303,7 @@ def _is_stronger(comparison: Comparison, rival: str, result: Difference) -> bool
         return False
     if result.is_worse or result.is_zero or not result.is_comparable:
         return False
-    if gaps_beside(comparison, rival, result.workload, result.column):
+    if is_unfit(comparison, rival, result.workload, result.column):
         return False
     return gains(comparison, result.workload, result.column)[rival] > 0
 
@@ -321,7 +316,13 @@ def _measured_risks(comparison: Comparison, result: Difference) -> dict[str, flo
 def _harms(comparison: Comparison, result: Difference) -> tuple[Harm, ...] | None:
     if not any(comparison.metrics[name].by_service for name, _ in comparison.defined):
         return None
-    return tuple(harmed_services(comparison.work.get((result.policy, result.workload), {})))
+    return tuple(harms_of(comparison, result.policy, result.workload))
+
+
+def harms_of(comparison: Comparison, policy: str, workload: str) -> list[Harm]:
+    """List the services that are worse off under a policy than under the baseline, the most harmed first."""
+    own, baseline = (comparison._records.of(side, workload) for side in (policy, comparison.baseline))
+    return harmed_services(own, baseline, comparison._limits)
 
 
 def _contrary_bill(comparison: Comparison, result: Difference) -> Difference | None:
@@ -358,7 +359,9 @@ def _against_rival(comparison: Comparison, result: Difference, is_study: bool) -
     rival = from_baseline(comparison, (passing or rivals)[0], result.workload, result.column)
     assert rival is not None
     if is_study:
-        return from_rival(comparison, result, rival, len(rivals), studied)
+        # Choosing the best rival works against a win, but in favour of a loss.
+        is_behind = replace(result, other_value=rival.value).is_worse
+        return from_rival(comparison, result, rival, len(rivals) if is_behind else 1, studied)
     return from_rival(comparison, result, rival, math.comb(len(rivals) + 1, 2))
 
 
@@ -376,27 +379,47 @@ def _outlasts_periods(comparison: Comparison, result: Difference) -> bool:
     return in_periods.size / result.change.size < 0.5
 
 
-def _bars(comparison: Comparison, column: MetricColumn) -> Iterator[Bar]:
-    for policy in comparison.policies:
-        gaps = {workload: gaps_beside(comparison, policy, workload, column) for workload in comparison.workloads}
-        # That a policy placed no pod is stated with its reason.
-        workloads = tuple(name for name in gaps if gaps[name] and (policy, name) not in comparison.refusals)
-        if workloads:
-            other, gap = next(iter(gaps[workloads[0]].items()))
+def _bars(comparison: Comparison, column: MetricColumn, subjects: Sequence[str]) -> Iterator[Bar]:
+    """Judge each policy against the baseline, and the baseline against the ``subjects`` of the answer."""
+    baseline = comparison.baseline
+    pairs = [(baseline, policy) for policy in dict.fromkeys(subjects)]
+    pairs += [(policy, baseline) for policy in comparison.policies[1:]]
+    barred = set()
+    for policy, other in pairs:
+        gaps = {name: _gap(comparison, policy, other, name, column) for name in comparison.workloads}
+        workloads = tuple(name for name in gaps if gaps[name])
+        gap = next(filter(None, gaps.values()), None)
+        if gap is not None and policy not in barred:
+            barred.add(policy)
             yield Bar(policy, other, gap, workloads)
-        elif column.metric in COUNTS_OF_JOBS and (trade_off := _forgone_work(comparison, policy, column)):
-            yield trade_off
+        elif gap is None and column.metric in COUNTS_OF_JOBS:
+            yield from _forgone_work(comparison, policy, other, column)
 
 
-def _forgone_work(comparison: Comparison, policy: str, column: MetricColumn) -> Bar | None:
-    """Return the smaller volume of work with which a policy is ahead of another in a count of jobs."""
-    bars = []
-    for workload in comparison.workloads:
-        gain = {comparison.baseline: 0.0, **gains(comparison, workload, column)}
-        for other, gap in comparison.shortfalls(policy, workload).items():
-            if gain.get(policy, math.nan) > gain.get(other, math.nan):
-                bars.append(Bar(policy, other, gap, (workload,), is_trade_off=True))
-                break
-    if not bars:
+def _gap(comparison: Comparison, policy: str, other: str, workload: str, column: MetricColumn) -> Gap | None:
+    """Return the gap of a policy that the answer states as a bar."""
+    # That a policy placed no pod, or lacked an input, is stated with its reason.
+    if (policy, workload) in comparison.refusals:
         return None
-    return bars[0]._replace(workloads=tuple(bar.workloads[0] for bar in bars))
+    is_ahead = _is_ahead(comparison, policy, other, workload, column)
+    gap = gap_between(comparison, policy, other, workload, comparison.metrics[column.metric] if is_ahead else None)
+    if isinstance(gap, Conflict):
+        is_uninformed = lacks_input(comparison, policy, workload) or lacks_input(comparison, other, workload)
+        return None if is_uninformed or policy == comparison.baseline else gap
+    # Idle capacity is itself work not done.
+    if isinstance(gap, Shortfall) and (column.metric, column.part) == (IDLE, gap.measure):
+        return None
+    return gap
+
+
+def _is_ahead(comparison: Comparison, policy: str, other: str, workload: str, column: MetricColumn) -> bool:
+    gain = {comparison.baseline: 0.0, **gains(comparison, workload, column)}
+    return comparison.metrics[column.metric].better != "none" and gain.get(policy, math.nan) > gain.get(other, math.nan)
+
+
+def _forgone_work(comparison: Comparison, policy: str, other: str, column: MetricColumn) -> Iterator[Bar]:
+    """Yield the smaller volume of work with which a policy is ahead of another in a count of jobs."""
+    ahead = [name for name in comparison.workloads if _is_ahead(comparison, policy, other, name, column)]
+    gaps = {name: gap for name in ahead if (gap := gap_between(comparison, policy, other, name, None))}
+    if gaps:
+        yield Bar(policy, other, next(iter(gaps.values())), tuple(gaps), is_trade_off=True)

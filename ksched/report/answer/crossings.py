@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from itertools import pairwise
 
 from ksched.report.analysis.axes import AxisScale, axis_scales, is_decision_time, varied_axes
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.grid import joined
 from ksched.report.answer.differences import from_baseline
-from ksched.report.answer.leaders import gaps_beside
 from ksched.report.answer.record import Crossing, Curve, MetricColumn, SweepPoint
 
 
@@ -46,9 +44,6 @@ def _curves_along(comparison: Comparison, column: MetricColumn, axis: str, scale
         difference = from_baseline(comparison, policy, workload, column)
         if difference is None:
             continue
-        # A disqualified policy can lose, but cannot lead.
-        if not difference.is_worse and gaps_beside(comparison, policy, workload, column):
-            difference = replace(difference, is_comparable=False)
         name = joined(cell, [other for other in naming_axes if other in cell])
         points_by_name.setdefault(name, []).append(SweepPoint(cell[axis], difference))
 

@@ -11,21 +11,28 @@ from typing import Any
 
 from ksched.common.significance import SIGNIFICANT
 from ksched.question import FILL
-from ksched.report.analysis.comparison import INCOMPARABLE, PRIMARY, Comparison, change_between, change_on_shared_scale
-from ksched.report.analysis.eligibility import check_win
+from ksched.report.analysis.comparison import (
+    INCOMPARABLE,
+    PRIMARY,
+    TRADE_OFF,
+    Comparison,
+    change_between,
+    change_on_shared_scale,
+    gap_between,
+    verdict_after,
+)
 from ksched.report.analysis.estimates import Estimate
+from ksched.report.analysis.judge import Shortfall
 from ksched.report.analysis.reasons import NO_INTERVAL, Reason
-from ksched.report.analysis.risks import Risk
+from ksched.report.analysis.rules import Conflict
 from ksched.report.analysis.ties import is_tie
 from ksched.report.analysis.variants import PairedTest, corrected_p
-from ksched.report.analysis.work import Shortfall
-from ksched.report.answer.leaders import gaps_beside, overtakers
-from ksched.report.answer.record import Difference, Evidence, MetricColumn, Significance
+from ksched.report.answer.leaders import bar_of, is_unfit, overtakers
+from ksched.report.answer.record import Bar, Difference, Evidence, MetricColumn, Significance
 from ksched.report.data.measurements import kept
 from ksched.report.data.opening import runs_placed_again
 from ksched.report.data.results import RunTables
 from ksched.report.data.windows import pool_windows
-from ksched.report.metrics.energy import UNTIL_OWN_END
 from ksched.report.metrics.registry import part_of, unaltered_names
 from ksched.report.page.numbers import Change, has_typical, rounds_away
 from ksched.report.statistics import trace_bootstrap
@@ -47,7 +54,7 @@ def significance(comparison: Comparison, row: Row) -> Significance:
     assert estimate is not None
     if row["verdict"] == "equal":
         return Significance.EQUAL
-    if row["verdict"] in (*VERDICTS, INCOMPARABLE):
+    if row["verdict"] in (*VERDICTS, INCOMPARABLE, TRADE_OFF):
         return Significance.SHOWN
     if estimate.obstacle in NO_INTERVAL:
         return Significance.ONE_REPLAY
@@ -86,10 +93,22 @@ def from_baseline(comparison: Comparison, policy: str, workload: str, column: Me
         bool(row["comparable"]),
         is_of_subset=is_of_subset(comparison, row),
     )
+    if not difference.is_comparable and row["family"] == PRIMARY:
+        difference = replace(difference, bar=_bar_of_leader(comparison, difference, difference.is_worse))
     if estimate.whole is None or not estimate.is_contradicted:
         return difference
     overall = replace(difference, value=estimate.whole.value, other_value=estimate.whole.baseline)
     return replace(difference, overall=overall)
+
+
+def _bar_of_leader(comparison: Comparison, difference: Difference, is_behind: bool) -> Bar | None:
+    """Return what keeps the leader of a difference from winning."""
+    sides = (difference.policy, difference.other)
+    leader, follower = sides[::-1] if is_behind else sides
+    gap = gap_between(comparison, leader, follower, difference.workload, difference.metric)
+    if gap is None or (difference.metric.better == "none" and not isinstance(gap, Conflict)):
+        return None
+    return Bar(leader, follower, gap, (difference.workload,))
 
 
 def is_of_subset(comparison: Comparison, row: Mapping[Any, Any]) -> bool:
@@ -116,28 +135,9 @@ def is_marked_incomparable(comparison: Comparison, row: Mapping[Any, Any]) -> bo
         return False
     if comparison.question.topic is not FILL:
         return True
-    favoured, other = (comparison.work[side, row["workload"]] for side in (row["policy"], comparison.baseline))
-    if (row["diff"] > 0) != (row["better"] == "higher"):
-        favoured, other = other, favoured
-    check = check_win(favoured, other)
-    return bool(check.conflict) or not isinstance(check.gap, Shortfall)
-
-
-def with_own_end(comparison: Comparison, difference: Difference, workloads: Sequence[str] = ()) -> Difference:
-    """Add the difference with each policy measured until its own end, if that has the other sign.
-
-    An overall difference needs the ``workloads`` that it averages.
-    """
-    name = UNTIL_OWN_END.get(difference.metric.name, "")
-    if name not in comparison.metrics or difference.is_zero:
-        return difference
-    workloads = workloads or [difference.workload]
-    value = fmean(comparison.mean(difference.policy, workload, name) for workload in workloads)
-    other_value = fmean(comparison.mean(difference.other, workload, name) for workload in workloads)
-    own_end = replace(difference, value=value, other_value=other_value, evidence=Evidence(Significance.UNTESTED))
-    if math.isnan(value - other_value) or own_end.is_noise or own_end.is_worse == difference.is_worse:
-        return difference
-    return replace(difference, own_end=replace(own_end, verdict="exploratory"))
+    sides = (row["policy"], comparison.baseline)
+    leader, follower = sides if (row["diff"] > 0) == (row["better"] == "higher") else sides[::-1]
+    return not isinstance(gap_between(comparison, leader, follower, row["workload"], None), Shortfall)
 
 
 def differs_visibly(comparison: Comparison, workload: str, column: MetricColumn) -> bool:
@@ -194,22 +194,21 @@ def from_rival(
 ) -> Difference:
     """Compare two policies through their differences from the baseline, which rest on the same pods.
 
-    The test is corrected for the number of ``choices`` that the results have made: of the rival, or of both policies.
-    It is also corrected for the ``variants`` that were tried against the rival.
+    The test is corrected for the number of ``choices`` that the results have made in favour of the leader, and for the
+    ``variants`` that were tried against the rival.
     """
     gap = (own.value - own.other_value) - (rival.value - rival.other_value)
     untested = Evidence(Significance.UNTESTED)
-    difference = replace(own, other=rival.policy, other_value=rival.value, is_comparable=True, overall=None)
+    difference = replace(own, other=rival.policy, other_value=rival.value, is_comparable=True, overall=None, bar=None)
     difference = replace(difference, verdict="undecided", evidence=untested)
     if not gap or is_tie(own.metric, rival.value + gap, rival.value):
         return replace(difference, verdict="equal", evidence=Evidence(Significance.EQUAL))
     has_direction = own.metric.better != "none"
     is_ahead = (gap < 0) == (own.metric.better == "lower")
     leader, follower = (own.policy, rival.policy) if is_ahead else (rival.policy, own.policy)
-    if has_direction and (bars := gaps_beside(comparison, leader, own.workload, own.column)):
-        other = follower if follower in bars else next(iter(bars))
-        reason = f"{leader} {bars[other].against(other)}"
-        return replace(difference, verdict=INCOMPARABLE, is_comparable=False, why_incomparable=reason)
+    bar = _bar_of_leader(comparison, difference, is_behind=not is_ahead)
+    if bar is not None:
+        difference = replace(difference, is_comparable=False, bar=bar)
     if has_direction and overtakers(comparison, own.workload, own.column, leader, [follower]):
         return replace(difference, evidence=Evidence(Significance.CONTRADICTED, Reason.NOT_OVERALL))
     # If the two have different pods in common with the baseline, their own values may rank them the other way.
@@ -221,6 +220,8 @@ def from_rival(
     tests = {name: change_between(comparison, [own.workload], key, name, rival.policy) for name in names}
     p_variants = corrected_p(own.metric, tests)
     tested = with_test(difference, tests[own.policy], choices, p_variants.get(own.policy, math.nan), len(p_variants))
+    if bar is not None and tested.verdict in VERDICTS:
+        tested = replace(tested, verdict=verdict_after(bar.gap))
     return with_obstacle_of(tested, [own, rival])
 
 
@@ -291,8 +292,7 @@ def bound_of(comparison: Comparison, workload: str, column: MetricColumn) -> flo
     for policy in comparison.runs[workload]:
         if comparison.mean(policy, workload, column.metric, column.part) < bound * (1 - 1e-9):
             is_refused = (policy, workload) in comparison.refusals
-            gaps = gaps_beside(comparison, policy, workload, column).values()
-            if not is_refused and all(isinstance(gap, Risk) for gap in gaps):
+            if not is_refused and not is_unfit(comparison, policy, workload, column):
                 return math.nan
     return bound
 
@@ -327,6 +327,6 @@ def value_placed_again(comparison: Comparison, result: Difference) -> float:
 def gap_closed(comparison: Comparison, policy: str, workload: str, column: MetricColumn, bound: float) -> float:
     """Return the share of the baseline's distance to a bound that a policy closes; NaN without a distance."""
     own, base = (comparison.mean(one, workload, column.metric, column.part) for one in (policy, comparison.baseline))
-    if gaps_beside(comparison, policy, workload, column) or not base - bound > 1e-9 * abs(base):
+    if bar_of(comparison, policy, workload, column) or not base - bound > 1e-9 * abs(base):
         return math.nan
     return (base - own) / (base - bound)

@@ -8,7 +8,7 @@ test is across the traces that have independent sources.
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from statistics import fmean
 from typing import NamedTuple
@@ -17,18 +17,21 @@ import numpy as np
 import pandas as pd
 
 from ksched.common.significance import fewest_replicates
-from ksched.report.analysis.comparison import INCOMPARABLE, Comparison, change_between
-from ksched.report.analysis.conflicts import lacks_input, rule_conflict
+from ksched.report.analysis.comparison import Comparison, change_between, verdict_after
+from ksched.report.analysis.conflicts import lacks_input
 from ksched.report.analysis.estimates import typical_of
+from ksched.report.analysis.judge import Breach
 from ksched.report.analysis.reasons import Reason
 from ksched.report.analysis.variants import PairedTest, corrected_p
 from ksched.report.answer.differences import from_baseline, from_rival, with_obstacle_of, with_test
-from ksched.report.answer.leaders import gains, gaps_beside, mostly_did_less, overtakers
+from ksched.report.answer.leaders import bar_of, gains, mostly_did_less, overtakers
 from ksched.report.answer.record import Difference, Evidence, GridResult, MetricColumn, Significance
 from ksched.report.page.numbers import Change
 
 Pair = tuple[str, str]
 """A policy, and the one that it is compared with."""
+Check = Callable[[Comparison, str, str, MetricColumn], object]
+"""Returns a true value if a policy is disqualified on a workload."""
 _OVERALL_COLUMNS = [
     "policy", "other", "metric", "part", "value", "other_value", "diff",
     "typical", "typical_lo", "typical_hi", "typical_is_relative", "n", "p_holm", "p_variants", "verdict",
@@ -58,19 +61,19 @@ class GridEstimates:
         by_cell = (gains(self._comparison, workload, self._column) for workload in self._comparison.workloads)
         return fmean([gain[policy] for gain in by_cell if policy in gain] or [0.0])
 
-    def is_barred(self, policy: str) -> bool:
-        """Return whether a policy may not win in most cells."""
+    def is_barred(self, policy: str, check: Check = bar_of) -> bool:
+        """Return whether a policy fails a check in most cells."""
         workloads = self._comparison.workloads
-        barred = [name for name in workloads if gaps_beside(self._comparison, policy, name, self._column)]
-        uninformed = [name for name in workloads if lacks_input(self._comparison, policy, name)]
-        return 2 * len({*barred, *uninformed}) > len(workloads)
+        barred = [name for name in workloads if check(self._comparison, policy, name, self._column)]
+        return 2 * len(barred) > len(workloads)
 
-    def best_first(self, policies: Sequence[str]) -> list[str]:
-        """Order some policies by their gain. Those that may not win come last.
+    def best_first(self, policies: Sequence[str], check: Check = bar_of) -> list[str]:
+        """Order some policies by their gain. Those that fail a check in most cells come last.
 
         Means over different cells rank nothing, so a policy that lacks a value in a cell follows those that have all.
         """
-        return sorted(policies, key=lambda name: (self.is_barred(name), self._count_missing(name), -self.gain(name)))
+        ranks = {name: (self.is_barred(name, check), self._count_missing(name), -self.gain(name)) for name in policies}
+        return sorted(policies, key=ranks.__getitem__)
 
     def _count_missing(self, policy: str) -> int:
         comparison = self._comparison
@@ -90,7 +93,7 @@ class GridEstimates:
         value = fmean(cell.other_value if cell.is_zero else cell.value for cell in cells)
         other_value = fmean(cell.other_value for cell in cells)
         overall = replace(cells[0], workload="", value=value, other_value=other_value, overall=None)
-        overall = replace(overall, is_comparable=True, is_of_subset=False)
+        overall = replace(overall, is_comparable=True, is_of_subset=False, bar=None)
         p_variants = self._corrected_p([pair, *rivals])
         overall = with_test(overall, mean.test, tests, p_variants.get(pair, math.nan), len(p_variants))
 
@@ -102,10 +105,10 @@ class GridEstimates:
     def leading(self) -> tuple[str, ...]:
         """List the best policy and those that are not significantly behind it; none if that is all of them."""
         comparison = self._comparison
-        if len(comparison.policies) < 3 or self._metric.better == "none" or rule_conflict(comparison):
+        if len(comparison.policies) < 3 or self._metric.better == "none":
             return ()
         leader, *others = self.best_first(comparison.policies)
-        if self.is_barred(leader) or mostly_did_less(comparison, leader):
+        if self.is_barred(leader) or mostly_did_less(comparison, leader, others):
             return ()
         if any(overtakers(comparison, workload, self._column, leader, others) for workload in comparison.workloads):
             return ()
@@ -118,7 +121,7 @@ class GridEstimates:
         if any(one and one.difference.evidence.significance is Significance.CONTRADICTED for one in results.values()):
             return ()
         level = [other for other in others if other not in behind and results[other] and not self.is_barred(other)]
-        return (leader, *(other for other in level if not mostly_did_less(comparison, other)))
+        return (leader, *(other for other in level if not mostly_did_less(comparison, other, comparison.policies)))
 
     def _deciding_axes(self, result: GridResult) -> tuple[str, ...]:
         """Name an axis whose values set the opposite cells apart from the others, or else all axes that vary."""
@@ -199,9 +202,14 @@ def _qualified(result: GridResult) -> Difference:
             overall = withdrawn(overall, Reason.NOT_OVERALL)
         elif result.depends_on:
             overall = withdrawn(overall, Reason.OPPOSITE_SETTINGS)
-    if not all(cell.is_comparable for cell in agreeing):
-        return replace(overall, verdict=INCOMPARABLE, is_comparable=False)
-    return overall
+    bars = [cell.bar for cell in agreeing if cell.bar is not None]
+    if not bars:
+        return overall
+    # A reason that voids the result comes before a trade-off.
+    first = min(bars, key=lambda bar: isinstance(bar.gap, Breach))
+    others = [bar.workloads[0] for bar in bars if bar is not first]
+    bar = first._replace(workloads=(*first.workloads, *others))
+    return replace(overall, verdict=verdict_after(bar.gap), is_comparable=False, bar=bar)
 
 
 def withdrawn(difference: Difference, reason: str) -> Difference:

@@ -13,11 +13,11 @@ from dataclasses import replace
 
 from ksched.common import features
 from ksched.question import FILL, IDLE, MEAN_JCT, MEAN_WAIT, NODES_IN_USE, UNSCHEDULED
-from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.comparison import Comparison, gap_between
 from ksched.report.analysis.primary import Key, keys_of
 from ksched.report.answer.columns import PREFERENCES, cells_of, columns_of
-from ksched.report.answer.differences import between, is_marked_incomparable, with_own_end
-from ksched.report.answer.leaders import gaps_beside
+from ksched.report.answer.differences import between, is_marked_incomparable
+from ksched.report.answer.leaders import is_unfit
 from ksched.report.answer.record import Difference, MetricColumn, Significance
 from ksched.report.metrics.outcomes import is_since_release
 from ksched.report.metrics.registry import Guardrail
@@ -44,6 +44,8 @@ def summary_rows(comparison: Comparison, headline: MetricColumn) -> list[MetricC
             continue
         if not guardrail.requires or _is_defined(comparison, guardrail.requires):
             keys += _first_defined(comparison, keys_of(guardrail.metrics, resource))
+    for limit in comparison._limits.stated:
+        keys += _first_defined(comparison, [(limit.metric.name, limit.part)])[:_MAX_PARTS]
     return columns_of(comparison, [*keys, *primary])
 
 
@@ -205,8 +207,8 @@ def regressions(
 def _can_decide(comparison: Comparison, loss: Difference) -> bool:
     """Return whether the other side may win the row in which a policy has a loss."""
     if loss.other != comparison.baseline:
-        is_barred = loss.policy in gaps_beside(comparison, loss.other, loss.workload, loss.column)
-        return comparison.question.topic is FILL or not is_barred
+        gap = gap_between(comparison, loss.other, loss.policy, loss.workload, loss.metric, comparison._limits.of_work())
+        return comparison.question.topic is FILL or gap is None
     row = comparison.row(loss.policy, loss.workload, loss.metric.name, loss.part)
     assert row is not None
     return not is_marked_incomparable(comparison, row)
@@ -214,7 +216,7 @@ def _can_decide(comparison: Comparison, loss: Difference) -> bool:
 
 def largest_gain(comparison: Comparison, result: Difference, rows: Sequence[MetricColumn]) -> Difference | None:
     """Find the row in which a policy gains most, on the workload of its ``result``."""
-    if gaps_beside(comparison, result.policy, result.workload, result.column):  # less work improves most rows
+    if is_unfit(comparison, result.policy, result.workload, result.column):  # less work improves most rows
         return None
     gains = []
     for row in rows:
@@ -230,7 +232,7 @@ def largest_gain(comparison: Comparison, result: Difference, rows: Sequence[Metr
 def _with_share(comparison: Comparison, difference: Difference) -> Difference:
     counted = difference.overall or difference
     whole = reference_size(comparison, difference.workload, difference.column, [counted.value, counted.other_value])
-    return replace(with_own_end(comparison, difference), share=abs(counted.value - counted.other_value) / whole)
+    return replace(difference, share=abs(counted.value - counted.other_value) / whole)
 
 
 def reference_size(comparison: Comparison, workload: str, row: MetricColumn, values: Sequence[float]) -> float:

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import math
-from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
-from ksched.question import IDLE
 from ksched.report import statistics
-from ksched.report.analysis.comparison import Comparison
-from ksched.report.analysis.conflicts import lacks_input, rule_conflict
-from ksched.report.analysis.rules import Violation
-from ksched.report.analysis.work import Gap
+from ksched.report.analysis.comparison import Comparison, gap_between
+from ksched.report.analysis.judge import Gap, Shortfall
+from ksched.report.analysis.limits import Limits
+from ksched.report.analysis.rules import Conflict
 from ksched.report.answer.record import MetricColumn
 
 MIN_WORKLOADS = 5
@@ -26,14 +24,16 @@ def focused_policies(comparison: Comparison) -> list[str]:
     return [policy for policy in comparison.policies if policy in matching and policy in compared]
 
 
-def gaps_beside(comparison: Comparison, policy: str, workload: str, column: MetricColumn) -> dict[str, Gap]:
-    """Return what bars a policy from winning a metric. Idle capacity is itself work not done, so that is no bar."""
-    gaps = comparison.idling(policy, workload, column.metric, column.part)
-    gaps |= comparison.shortfalls(policy, workload, metric=column.metric)
-    scarce = {work.resource for work in comparison.work.get((policy, workload), {}).values()}
-    if column.metric == IDLE and scarce == {column.part}:
-        return {other: gap for other, gap in gaps.items() if isinstance(gap, Violation)}
-    return gaps
+def bar_of(comparison: Comparison, policy: str, workload: str, column: MetricColumn) -> Gap | None:
+    """Return what would keep a policy's gain on the baseline in a metric from being a win."""
+    return gap_between(comparison, policy, comparison.baseline, workload, comparison.metrics[column.metric])
+
+
+def is_unfit(comparison: Comparison, policy: str, workload: str, column: MetricColumn) -> bool:
+    """Return whether a policy's value cannot be compared with the baseline's, whatever the limits are."""
+    metric = comparison.metrics[column.metric]
+    limits = Limits(work=comparison._limits.work)
+    return gap_between(comparison, policy, comparison.baseline, workload, metric, limits) is not None
 
 
 def gains(comparison: Comparison, workload: str, column: MetricColumn) -> dict[str, float]:
@@ -44,14 +44,14 @@ def gains(comparison: Comparison, workload: str, column: MetricColumn) -> dict[s
 
 
 def standings(comparison: Comparison, workload: str, column: MetricColumn) -> list[str]:
-    """Order the policies other than the baseline, the best first. Those that may not win come last.
+    """Order the policies other than the baseline, the best first. Those that are unfit come last.
 
     A metric without a direction ranks nothing, so its policies keep their order.
     """
     gain = gains(comparison, workload, column)
     if comparison.metrics[column.metric].better == "none":
         return list(gain)
-    return sorted(gain, key=lambda policy: (bool(gaps_beside(comparison, policy, workload, column)), -gain[policy]))
+    return sorted(gain, key=lambda policy: (is_unfit(comparison, policy, workload, column), -gain[policy]))
 
 
 def overtakers(
@@ -76,13 +76,15 @@ def overtakers(
     return [rival for rival in rivals if rival in measured and overtakes(rival)]
 
 
-def mostly_did_less(comparison: Comparison, policy: str) -> bool:
-    """Test whether a policy did less work than some other on more workloads than the reverse."""
-    behind = Counter(other for w in comparison.workloads for other in comparison.shortfalls(policy, w))
-    return any(
-        count > sum(policy in comparison.shortfalls(other, w) for w in comparison.workloads)
-        for other, count in behind.items()
-    )
+def mostly_did_less(comparison: Comparison, policy: str, others: Sequence[str]) -> bool:
+    """Test whether a policy did less work than one of some others on more workloads than the reverse."""
+    limits = Limits(work=comparison._limits.work)
+
+    def count_behind(one: str, other: str) -> int:
+        gaps = (gap_between(comparison, one, other, workload, None, limits) for workload in comparison.workloads)
+        return sum(isinstance(gap, Shortfall) for gap in gaps)
+
+    return any(count_behind(policy, other) > count_behind(other, policy) for other in others)
 
 
 def ranks(comparison: Comparison, column: MetricColumn) -> statistics.RankComparison | None:
@@ -98,16 +100,16 @@ def ranks(comparison: Comparison, column: MetricColumn) -> statistics.RankCompar
     sign = 1 if better == "lower" else -1
     complete = []
     for workload in comparison.workloads:
-        if any(lacks_input(comparison, policy, workload) for policy in comparison.policies):
+        if any(isinstance(bar_of(comparison, policy, workload, column), Conflict) for policy in comparison.policies):
             continue
         keys = [
             (
-                len(gaps_beside(comparison, p, workload, column)),
+                len(comparison.shortfalls(p, workload, metric=column.metric)),
                 sign * comparison.mean(p, workload, column.metric, column.part),
             )
             for p in comparison.policies
         ]
-        if not any(math.isnan(value) for _, value in keys) and not rule_conflict(comparison, [workload]):
+        if not any(math.isnan(value) for _, value in keys):
             complete.append(list(map(sorted(keys).index, keys)))
     if better == "none" or len(complete) < MIN_WORKLOADS or len(comparison.policies) < MIN_POLICIES:
         return None

@@ -11,12 +11,12 @@ from typing import Any, Literal, NamedTuple
 from ksched.common.significance import fewest_replicates
 from ksched.common.warning_record import WarningRecord, warning_line
 from ksched.report.analysis.diagnosis import Refusals
+from ksched.report.analysis.judge import Breach, Gap
 from ksched.report.analysis.power_model import PowerModel
 from ksched.report.analysis.recorded import MATCHING_SHARE, is_clearly_nearer
 from ksched.report.analysis.risks import Harm
 from ksched.report.analysis.rules import MissingInput
 from ksched.report.analysis.ties import is_tie
-from ksched.report.analysis.work import Gap
 from ksched.report.metrics.registry import COUNTED, Metric, without_code
 from ksched.report.page.numbers import FEW, Change, rounds_away
 
@@ -102,12 +102,10 @@ class Difference:
     Attributes:
         value: The value under ``policy``, as ``other_value`` is that under ``other``.
         verdict: As in :class:`Comparison`.
-        is_comparable: False if it favours the side that did less work, or the rules differed.
+        is_comparable: False if the side that it favours may not win. ``bar`` then says why, if it is a primary metric.
         overall: The same over all jobs, if those that are not measured undo it.
         share: The size of a regression or gain, on the scale of the trade-off chart; NaN for other differences.
         is_of_subset: Whether the values leave out jobs that only one side started or finished.
-        own_end: The same with each policy measured until its own end, if that has the other sign.
-        why_incomparable: What bars the leader, if a comparison with a rival is incomparable.
     """
 
     policy: str
@@ -123,8 +121,7 @@ class Difference:
     overall: Difference | None = None
     share: float = field(default=math.nan, compare=False)
     is_of_subset: bool = field(default=False, compare=False)
-    own_end: Difference | None = field(default=None, compare=False)
-    why_incomparable: str = field(default="", compare=False)
+    bar: Bar | None = field(default=None, compare=False)
 
     def __getstate__(self) -> dict[str, Any]:
         # A metric's function may be a closure, or live in a file that another process lacks.
@@ -185,6 +182,16 @@ class Difference:
             return False
         is_delay = self.unit == "s" and self.metric.allowance is None
         return not (is_delay and self.share < _MIN_NOTABLE_DELAY)
+
+    @property
+    def breach(self) -> Breach | None:
+        """The limit that makes it a trade-off."""
+        return self.bar.gap if self.bar and isinstance(self.bar.gap, Breach) else None
+
+    @property
+    def is_void(self) -> bool:
+        """Whether the two values cannot be compared. Those of a trade-off can."""
+        return not self.is_comparable and self.breach is None
 
     @property
     def is_worse(self) -> bool:
@@ -270,8 +277,10 @@ class Finding:
     def named_costs(self) -> list[Difference]:
         """The two largest regressions, which the headline names. The table has them all."""
         largest: dict[str, Difference] = {}
+        breach = self.result.breach
         for cost in self.costs:
-            if cost.is_notable:
+            # The result itself names the limit that it breaks.
+            if cost.is_notable and not (breach and breach.metric == cost.metric.name):
                 largest.setdefault(cost.metric.name, cost)  # wasted GPU and CPU time are the same work
         return list(largest.values())[:MAX_NAMED_REGRESSIONS]
 
@@ -388,7 +397,7 @@ class EnergyPeriod(NamedTuple):
     """The ``nouns`` of the rows that sum power over time, and where that time ends."""
 
     nouns: tuple[str, ...]
-    end: Literal["slowest", "horizon", "window"]
+    end: Literal["own end", "horizon", "window"]
 
 
 @dataclass(frozen=True, order=True)
@@ -494,7 +503,6 @@ class Obstacle(Enum):
     ONE_POLICY = "only one policy has finished runs"
     NO_PAIRS = "no run can be paired with one of the baseline"
     NO_DIFFERENCE = "every metric is equal under all policies"
-    OTHER_RULES = "the policies ran under different rules"
     MISSING_INPUT = "the baseline, or every policy under study, read an input that the replay lacks"
     UNDEFINED = "the metric is not defined under two policies"
 
@@ -512,7 +520,7 @@ class Answer:
             A policy that is swept is represented by its best variant.
         is_baseline_best: Whether no policy is under study, and none has a better value than the baseline.
         obstacle: Why there are no findings, with its ``details``.
-        bars: The disqualified policies, which did less work than another or broke a rule.
+        bars: The disqualified policies, which broke a rule or a limit, or did less work than the baseline.
         refusals: Why a policy placed no pod, by (policy, workload).
         leading: The best policy over several workloads, and those that are not significantly behind it.
         assumptions: What the runs took for granted.

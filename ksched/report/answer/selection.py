@@ -8,7 +8,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.differences import between
 from ksched.report.answer.grid_estimates import GridEstimates
 from ksched.report.answer.guardrails import regressions, trade_off_metrics
-from ksched.report.answer.leaders import gains, gaps_beside, mostly_did_less
+from ksched.report.answer.leaders import bar_of, gains, mostly_did_less
 from ksched.report.answer.record import Difference, MetricColumn
 from ksched.report.data.results import POLICY_AXIS
 
@@ -40,7 +40,7 @@ def best_of(comparison: Comparison, policies: Sequence[str], column: MetricColum
     for workload in workloads:
         gain = {comparison.baseline: 0.0, **gains(comparison, workload, column)}
         for policy in policies:
-            barred[policy] += policy not in gain or bool(gaps_beside(comparison, policy, workload, column))
+            barred[policy] += policy not in gain or bar_of(comparison, policy, workload, column) is not None
 
     winners = set()
     if len(workloads) > 1:
@@ -52,7 +52,7 @@ def best_of(comparison: Comparison, policies: Sequence[str], column: MetricColum
             if row is not None and row["verdict"] == "better" and not barred[policy]:
                 winners.add(policy)
 
-    standing = {policy: (mostly_did_less(comparison, policy), policy not in winners) for policy in policies}
+    standing = {policy: (mostly_did_less(comparison, policy, policies), policy not in winners) for policy in policies}
     leader, *others = sorted(order, key=standing.__getitem__)
     best = leader
     for policy in others:

@@ -12,18 +12,16 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import NamedTuple
 
-from ksched.common.accounting.names import PREFERENCES
 from ksched.common.nouns import count, first_of
 from ksched.common.power.draw import DEFAULT_ARCHITECTURE, UNKNOWN_GPU
 from ksched.common.power.options import published
 from ksched.common.significance import SIGNIFICANT, fewest_replicates
 from ksched.question import SUGGESTED_CELLS
-from ksched.report.analysis.comparison import INCOMPARABLE
+from ksched.report.analysis.comparison import INCOMPARABLE, TRADE_OFF
+from ksched.report.analysis.judge import Breach, Shortfall
 from ksched.report.analysis.power_model import PowerModel
 from ksched.report.analysis.reasons import Reason
-from ksched.report.analysis.risks import Risk
-from ksched.report.analysis.rules import INPUT_ADVICE, Violation
-from ksched.report.analysis.work import Shortfall
+from ksched.report.analysis.rules import INPUT_ADVICE, Conflict, Violation
 from ksched.report.answer.differences import VERDICTS
 from ksched.report.answer.record import (
     MAX_NAMED_REGRESSIONS,
@@ -59,7 +57,7 @@ MAX_WORDS = 80
 """Of the paragraph above the summary table."""
 MISMATCH = "The replay differs from the record"
 VERDICT_NAMES = {
-    **{name: name for name in ("better", "worse", "higher", "lower", "equal", INCOMPARABLE)},
+    **{name: name for name in ("better", "worse", "higher", "lower", "equal", INCOMPARABLE, TRADE_OFF)},
     "undecided": "not significant after Holm",
     "exploratory": "not tested",
     "untested": "no CI",
@@ -74,11 +72,10 @@ _OBSTACLES = {
     Obstacle.ONE_POLICY: "Only {details} has finished runs, so there is nothing to compare it with.",
     Obstacle.NO_PAIRS: "No run can be paired with a finished run of {baseline}.",
     Obstacle.NO_DIFFERENCE: "No difference: every metric is equal under all policies.",
-    Obstacle.OTHER_RULES: "No winner: {details}",
     Obstacle.UNDEFINED: "No winner: fewer than two policies have a value of {details}.",
 }
 _ENERGY_PERIODS = {
-    "slowest": "until the slowest policy has finished",
+    "own end": "until each policy's own last job has ended",
     "horizon": "until the horizon",
     "window": "over the same windows under all policies",
 }
@@ -114,6 +111,12 @@ class Detail(str):
 
 class Support(str):
     """A sentence that stays on the line of the comparison before it. Any other result begins a line."""
+
+    __slots__ = ()
+
+
+class AdvisedSupport(Advised):
+    """Advice that stays on the line of the comparison before it."""
 
     __slots__ = ()
 
@@ -175,10 +178,11 @@ def _lead(answer: Answer, *, with_values: bool) -> list[Sentence]:
         lead.append(f"Comparing values of {listed(answer.compared)}.")
     if answer.obstacle and answer.obstacle is not Obstacle.MISSING_INPUT:
         lead.append(_OBSTACLES[answer.obstacle].format(details=answer.details, baseline=answer.baseline))
-    if answer.is_baseline_best:
+    # A trade-off begins with its gain.
+    if answer.is_baseline_best and not any(finding.result.breach for finding in answer.findings):
         condition = " with the same work and rules" if answer.bars else ""
-        if any(isinstance(bar.gap, Risk) for bar in answer.bars):
-            condition = " within the limits on risks"
+        if any(isinstance(bar.gap, Breach) for bar in answer.bars):
+            condition = " within the limits"
         lead.append(f"No policy does better than {answer.baseline}{condition}.")
     lead += _curves([curve for curve in answer.curves if curve.is_decision_time])
 
@@ -207,7 +211,7 @@ def _with_repeats_marked(sentences: Sequence[Sentence]) -> list[Sentence]:
 
 def limits(answer: Answer) -> list[Sentence]:
     """List what qualifies a result."""
-    return [*_less_work(answer), *_other_risks(answer), *_selection(answer), *_lasting_change(answer), *assumed(answer)]
+    return [*_other_bars(answer), *_selection(answer), *_lasting_change(answer), *assumed(answer)]
 
 
 def _paragraph(sentences: Iterable[Sentence], with_advice: bool) -> str:
@@ -223,7 +227,7 @@ def _paragraph(sentences: Iterable[Sentence], with_advice: bool) -> str:
 def _lines(sentences: Iterable[Sentence], with_advice: bool) -> str:
     lines: list[list[Sentence]] = []
     for sentence in sentences:
-        if not (lines and isinstance(sentence, Support)):
+        if not (lines and isinstance(sentence, Support | AdvisedSupport)):
             lines.append([])
         lines[-1].append(sentence)
     return "\n".join(_paragraph(line, with_advice) for line in lines)
@@ -239,9 +243,7 @@ def _words(sentences: Sequence[Sentence]) -> int:
 def _on_one_workload(answer: Answer, finding: Finding, with_values: bool) -> list[Sentence]:
     result = finding.result
     sentences: list[Sentence] = [*_against_stronger(answer, finding), f"{_against_baseline(answer, finding)}."]
-    # An exceeded limit opens the answer, and has said why there is no winner.
-    if result.is_comparable or not _exceeded_limit(answer, result.policy):
-        sentences += _evidence(result, answer.replicate_name)
+    sentences += [*_evidence(result, answer.replicate_name), *_no_win(answer, result)]
     if finding.is_offset:
         name = result.metric.noun(result.part)
         sentences = [
@@ -254,7 +256,7 @@ def _on_one_workload(answer: Answer, finding: Finding, with_values: bool) -> lis
         ]
     sentences += _details(answer, finding, _money(finding))
     if finding.named_costs:
-        opening = "It also has" if result.is_worse else "Trade-off:"
+        opening = "It also has" if result.is_worse or result.breach else "Trade-off:"
         sentences.append(f"{opening} {_named_costs(finding, with_values)}.")
     if finding.gain:
         sentences.append(f"Its largest gain is {costs_text([finding.gain], with_values=with_values)}.")
@@ -275,7 +277,7 @@ def _money(finding: Finding) -> list[str]:
     """Give the saving of the patches, which is what an operator gets, or else the policy's own in a month."""
     sentences = list(saving_of_patches(finding))
     money = monthly(finding.result, finding.result.value - finding.result.other_value)
-    if money and finding.result.is_comparable and not sentences:
+    if money and not finding.result.is_void and not sentences:
         sentences.append(f"The difference is {money}.")
     return sentences
 
@@ -287,8 +289,8 @@ def _details(answer: Answer, finding: Finding, sentences: Sequence[str]) -> list
     return [Detail(f"{sentence.removesuffix('.')} ({finding.result.policy}).") for sentence in sentences]
 
 
-def _exceeded_limit(answer: Answer, policy: str) -> Risk | None:
-    return next((bar.gap for bar in answer.bars if bar.policy == policy and isinstance(bar.gap, Risk)), None)
+def _exceeded_limit(answer: Answer, policy: str) -> Breach | None:
+    return next((bar.gap for bar in answer.bars if bar.policy == policy and isinstance(bar.gap, Breach)), None)
 
 
 def _risk(answer: Answer, finding: Finding) -> list[str]:
@@ -333,27 +335,54 @@ def _leads_with_rival(finding: Finding) -> bool:
 def _against_baseline(answer: Answer, finding: Finding) -> str:
     """State the result, without the policy's own value if the line before has that."""
     rival = finding.rival if _leads_with_rival(finding) else None
-    is_repeated = rival and rival.is_comparable and _value_texts(rival)[0] == _value_texts(finding.result)[0]
+    is_repeated = rival and not rival.is_void and _value_texts(rival)[0] == _value_texts(finding.result)[0]
     return _qualified_result(answer, finding.result, values=_other_value(finding.result) if is_repeated else "")
 
 
-def _against_stronger(answer: Answer, finding: Finding) -> list[str]:
+def _against_stronger(answer: Answer, finding: Finding) -> list[Sentence]:
     """Begin with the strongest policy shown, since a gain on a weaker baseline would flatter."""
     rival = finding.rival
     if rival is None or not _leads_with_rival(finding):
         return []
-    if not rival.is_comparable:
+    if rival.is_void:
         return [f"No winner: {_incomparable(rival)}."]
     text = _qualified_result(answer, rival)
     if caveat(rival) and not _failed_test(rival) and caveat(finding.result) == "":
         text += f": {caveat(rival)}"
-    return [f"{text}."]
+    return [f"{text}.", *_no_win(answer, rival)]
 
 
 def _incomparable(rival: Difference) -> str:
     """Give the reason and no values, since the two means may be over different jobs."""
-    noun = rival.metric.noun(rival.part)
-    return f"{rival.policy} and {rival.other} are incomparable in {noun}, since {rival.why_incomparable}"
+    assert rival.bar is not None
+    fault = rival.bar.gap.fault(rival.bar.policy, rival.bar.other)
+    if isinstance(rival.bar.gap, Conflict):
+        return f"{fault} ({rival.bar.gap.evidence})"
+    return f"{rival.policy} and {rival.other} are incomparable in {rival.metric.noun(rival.part)}, since {fault}"
+
+
+def _but(answer: Answer, difference: Difference) -> str:
+    """Continue a result with what keeps its leader from winning, unless the answer has opened with that."""
+    bar = difference.bar
+    if bar is None or _voids(bar):
+        return ""
+    subject = "it" if bar.policy == difference.policy else bar.policy
+    return f", but {_fault(answer, bar, subject)}"
+
+
+def _no_win(answer: Answer, difference: Difference) -> Iterator[Sentence]:
+    """Say what a bar means for a result, and how to lift it."""
+    bar = difference.bar
+    if bar is None:
+        return
+    if difference.breach:
+        yield AdvisedSupport("That is a trade-off, and no win", bar.gap.advice)
+    elif not _voids(bar):
+        yield AdvisedSupport("No winner, since the two are incomparable", bar.gap.advice)
+    elif any(opening.gap == bar.gap for opening in answer.bars):
+        yield Support("No winner, since the two are incomparable.")
+    else:
+        yield AdvisedSupport(f"No winner, since {_fault(answer, bar, bar.policy)}", bar.gap.advice)
 
 
 def _opponent(answer: Answer, name: str, following: str = "") -> str:
@@ -373,11 +402,11 @@ def _beside_others(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]
         named = {cost.column for cost in first.named_costs}
         costs = [cost for cost in costs if cost.column not in named]
         if first.rival and _leads_with_rival(first):
-            if costs and first.rival.is_comparable:
+            if costs and not first.rival.is_void:
                 subject = "it" if is_only else first.result.policy
                 yield f"Against {first.rival.other}, {subject} has {costs_text(costs[:MAX_NAMED_REGRESSIONS])}."
         elif first.rival and not (first.opposite or _is_outclassed(answer, first.rival)):
-            if first.rival.is_comparable:
+            if not first.rival.is_void:
                 yield f"{_rival(answer, first.rival, is_only)}{_with_costs(costs[:MAX_NAMED_REGRESSIONS])}."
             else:
                 yield f"{_incomparable(first.rival)}."
@@ -429,7 +458,7 @@ def _today(answer: Answer, finding: Finding) -> Iterator[str]:
 def _failed_test(result: Difference) -> bool:
     """Return whether a difference was tested, or had too few replicates that differ, and got no verdict."""
     significance = result.evidence.significance
-    if not result.is_comparable or result.is_zero:
+    if result.is_void or result.is_zero:
         return False
     if significance in (Significance.OPEN, Significance.LIKELY):
         return not math.isnan(result.evidence.p_holm)
@@ -440,21 +469,10 @@ def _qualified_result(answer: Answer, result: Difference, scope: str = "", value
     """State a result. One that is not significant says so before its size can impress a reader."""
     if result.policy in answer.assumptions.foresight.get("exact", ()):
         scope = f"given {_FORESIGHT['exact']}, {scope}"
-    if result.own_end:
-        return _depends_on_period(result, result.own_end, scope)
-    text = _result(answer, result, values)
+    text = _result(answer, result, values) + _but(answer, result)
     if _failed_test(result):
         return f"{capitalised(caveat(result))}: {scope}{text}"
     return capitalised(scope) + text
-
-
-def _depends_on_period(result: Difference, own_end: Difference, scope: str) -> str:
-    """State both results. That over the common period comes last, since the evidence that follows is about it."""
-    separately = f"{result.policy} has {clause(own_end)} than {result.other} ({_values(own_end)})"
-    together = f"{clause(result)} ({_values(result)})"
-    text = f"It depends on the period: {scope}{separately} if each is measured until its own end"
-    text += f", but {together} until the slowest has finished"
-    return f"{text}: {caveat(result)}" if _failed_test(result) else text
 
 
 def _result(answer: Answer, result: Difference, values: str = "") -> str:
@@ -502,10 +520,7 @@ def _other_value(difference: Difference) -> str:
 
 def _evidence(result: Difference, replicate_name: str) -> Iterator[str]:
     evidence = result.evidence
-    if evidence.significance is Significance.EQUAL:
-        return
-    if not result.is_comparable:
-        yield Support("No winner: the two are incomparable, since they differ in their work, rules or risks.")
+    if evidence.significance is Significance.EQUAL or result.is_void:
         return
     support = _own_interval(result) if evidence.is_resampled else _replicates(result, replicate_name)
     reason = "" if _failed_test(result) else caveat(result)
@@ -553,7 +568,7 @@ def _replicates(result: Difference, replicate_name: str) -> str:
     if evidence.typical is None:
         return text
     scope = " where they differ" if evidence.ties else ""  # the test drops ties
-    if result.verdict in ("better", "worse"):
+    if result.verdict in ("better", "worse", TRADE_OFF):
         return f"{text}, typically by {_interval(evidence.typical, result.unit, signed=False)}{scope} (95% CI)"
     return f"{text}, with a typical change of {_interval(evidence.typical, result.unit)}{scope} (95% CI)"
 
@@ -613,9 +628,6 @@ def costs_text(
         if with_values:
             beside = (f"; {one.other}: {_value_texts(one)[1]}" for one in rivals if one.column == regression.column)
             text += f" ({_values(counted)}{''.join(beside)})"
-        if regression.own_end:
-            text += " that reverses if each is measured until its own end"
-            text += f" ({_values(regression.own_end)})" if with_values else ""
         texts.append(text)
     return listed(texts)
 
@@ -631,13 +643,13 @@ def _change(difference: Difference, change: Change) -> str:
 
 
 def _rival(answer: Answer, rival: Difference, is_only: bool) -> str:
-    if rival.own_end:
-        return _depends_on_period(rival, rival.own_end, "")
     opening = f"Against {_opponent(answer, rival.other, _value_texts(rival)[1])}"
     subject = "it" if is_only else rival.policy
     if rival.verdict == "equal":
         return f"{opening}, {subject} is equal"
     change = _change(rival, rival.change)
+    if rival.breach:
+        return f"{opening}, {subject} differs by {change}{_but(answer, rival)}"
     if rival.verdict != "undecided":
         return f"{opening}, {subject} is {rival.verdict}: {change}"
     return f"{opening}, {subject} differs by {change}: {caveat(rival) or 'no verdict'}"
@@ -676,7 +688,7 @@ def _curve(curve: Curve) -> str:
     label = "" if curve.moves_baseline else f"{curve.axis} "
     span = f"from {label}{_point(first)} to {_short_point(last)}"
     differences = [point.difference for point in curve.points]
-    if not any(difference.is_comparable for difference in differences):
+    if all(difference.is_void for difference in differences):
         return f"{subject} is incomparable with {baseline} {span}"
     if all(difference.evidence.significance is Significance.OPEN for difference in differences):
         return f"{subject} does not differ significantly from {baseline} {span}"
@@ -706,7 +718,7 @@ def _point_caveats(curve: Curve) -> Iterator[str]:
     for value, difference in curve.points:
         reason = caveat(difference)
         if not difference.is_comparable:
-            reason = INCOMPARABLE
+            reason = TRADE_OFF if difference.breach else INCOMPARABLE
         elif difference.evidence.significance is Significance.LIKELY and _failed_test(difference):
             reason = "not significant"  # without its own p-value
         if reason:
@@ -721,7 +733,7 @@ def _point_caveats(curve: Curve) -> Iterator[str]:
 # --- several workloads --------------------------------------------------------------------------------------------
 
 
-def _over_workloads(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]:
+def _over_workloads(answer: Answer, findings: Sequence[Finding]) -> Iterator[Sentence]:
     first = findings[0].result
     # A curve through all workloads says more than their mean.
     if not _has_whole_curve(answer, first.policy) or any(finding.opposite for finding in findings):
@@ -732,9 +744,6 @@ def _over_workloads(answer: Answer, findings: Sequence[Finding]) -> Iterator[str
     if gains := [finding.gain for finding in findings if finding.gain]:
         largest = max(gains, key=lambda gain: gain.share)
         yield f"The largest gain of {first.policy} is {costs_text([largest])} on {_places(answer, [largest.workload])}."
-    reversed_on = [finding.result.workload for finding in findings if finding.result.own_end]
-    if reversed_on and not any(result.difference.own_end for result in _grid_results_of(answer, first.policy)):
-        yield f"On {_places(answer, reversed_on)}, the change reverses if each is measured until its own end."
     if undone := [finding.result.workload for finding in findings if finding.result.overall]:
         yield f"On {_places(answer, undone)}, the change is in the measured jobs only, and not over all jobs."
 
@@ -743,7 +752,7 @@ def _grid_results_of(answer: Answer, policy: str) -> list[GridResult]:
     return [result for result in answer.grid_results if result.difference.policy == policy]
 
 
-def _grid_lead(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]:
+def _grid_lead(answer: Answer, findings: Sequence[Finding]) -> Iterator[Sentence]:
     """State the overall estimate against the strongest policy, then its cells, and then that against the baseline."""
     results = _grid_results_of(answer, findings[0].result.policy)
     if not results:
@@ -755,6 +764,7 @@ def _grid_lead(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]:
     else:
         yield f"{_qualified_result(answer, overall, _scope(answer, strongest))}."
     yield from _evidence(overall, strongest.replicate_name)
+    yield from _no_win(answer, overall)
 
     cells = list(strongest.cells)
     if overall.other == answer.baseline:
@@ -784,6 +794,8 @@ def _dependence(answer: Answer, result: GridResult) -> str:
     places = _places(answer, [cell.workload for cell in result.opposite])
     mean = f"{_scope(answer, result)}{_result(answer, overall)}"
     text = f"It depends on {axes}: {mean}, but a {direction} value on {places}"
+    if overall.bar:
+        text += f"; {_fault(answer, overall.bar, overall.bar.policy)}"
     if _failed_test(overall) and overall.evidence.reason is not Reason.OPPOSITE_SETTINGS:
         text += f"; for the mean: {caveat(overall)}"
     return text
@@ -792,13 +804,13 @@ def _dependence(answer: Answer, result: GridResult) -> str:
 def _in_grid_briefly(answer: Answer, result: GridResult) -> str:
     overall = result.difference
     values = _other_value(overall)
-    if overall.evidence.typical is not None and overall.is_comparable:
+    if overall.evidence.typical is not None and not overall.is_void:
         values += f"; 95% CI: {_interval(overall.evidence.typical, overall.unit)}"
     text = _qualified_result(answer, overall, "overall, ", values)
     if result.depends_on:
         text = _dependence(answer, result)
-    if not overall.is_comparable:
-        return f"{text}, but the two are incomparable"
+    if overall.is_void:
+        return f"{text}; the two are incomparable"
     if losses := [cell for cell in result.cells if cell.verdict == "worse" and not overall.is_worse]:
         text += f"; it is worse on {_with_changes(answer, losses)}"
     return text
@@ -921,51 +933,42 @@ def _refusals(answer: Answer) -> Iterator[str]:
         yield f"{policy} placed no pod{scope}: {own[0].sentence()}."
 
 
-def _bar(answer: Answer, bar: Bar) -> Sentence:
+def _fault(answer: Answer, bar: Bar, subject: str) -> str:
+    """State what a policy did, and where, with the evidence from the first of these workloads."""
     first, *others = bar.workloads
     scope = f" on {answer.workloads[first]}" if len(answer.workloads) > 1 else ""
-    more = f", and likewise on {count(len(others), 'more workload')}" if others else ""
-    fault = f"{bar.policy} {bar.gap.against(bar.other)}{scope}"
-    if isinstance(bar.gap, Shortfall):
-        shares = str(bar.gap)
-        if answer.service_columns:  # Kubernetes' word for services and jobs alike
-            shares = shares.replace("jobs", "workloads")
-        return f"{fault} ({shares}){more}."
-    return Advised(f"{fault} ({bar.gap.evidence}){more}", bar.gap.advice)
+    more = f", and likewise on {count(len(others), f'more {answer.workload_noun}')}" if others else ""
+    evidence = bar.gap.evidence
+    if isinstance(bar.gap, Shortfall) and answer.service_columns:  # Kubernetes' word for services and jobs alike
+        evidence = evidence.replace("jobs", "workloads")
+    return f"{bar.gap.fault(subject, bar.other)}{scope} ({evidence}){more}"
 
 
-def _voids(answer: Answer, bar: Bar) -> bool:
+def _bar(answer: Answer, bar: Bar) -> Sentence:
+    fault = _fault(answer, bar, bar.policy)
+    return f"{fault}." if isinstance(bar.gap, Shortfall) else Advised(fault, bar.gap.advice)
+
+
+def _voids(bar: Bar) -> bool:
     """Return whether a reader has to know of a bar before the result."""
-    if isinstance(bar.gap, Violation) and bar.gap.rule != PREFERENCES:
-        return True
-    return not isinstance(bar.gap, Shortfall) and bar.policy in answer.policies
+    return isinstance(bar.gap, Violation | Conflict)
 
 
 def _violations(answer: Answer) -> list[Sentence]:
-    return [_bar(answer, bar) for bar in answer.bars if _voids(answer, bar)]
+    return [_bar(answer, bar) for bar in answer.bars if _voids(bar)]
 
 
-def _less_work(answer: Answer) -> Iterator[Sentence]:
-    yield from (f"Trade-off: {_bar(answer, bar)}" for bar in answer.bars if bar.is_trade_off)
-    yield from (_bar(answer, bar) for bar in answer.bars if isinstance(bar.gap, Violation) and not _voids(answer, bar))
-    bars = [bar for bar in answer.bars if isinstance(bar.gap, Shortfall) and not bar.is_trade_off]
-    if len(bars) <= _MAX_NAMED:
-        yield from (_bar(answer, bar) for bar in bars)
-        return
-    yield _bar(answer, bars[0])
-    yield f"{names([bar.policy for bar in bars[1:]])} also did less work than another policy."
-
-
-def _other_risks(answer: Answer) -> Iterator[Sentence]:
-    bars = [bar for bar in answer.bars if isinstance(bar.gap, Risk) and not _voids(answer, bar)]
-    if bars and answer.service_columns:
-        yield f"A risk limit rules out {names([bar.policy for bar in bars])}."
-        yield Background(_paragraph([_bar(answer, bars[0])], with_advice=True))
-        return
-    if bars:
-        yield _bar(answer, bars[0])
-    if bars[1:]:
-        yield f"A risk limit also rules out {names([bar.policy for bar in bars[1:]])}."
+def _other_bars(answer: Answer) -> Iterator[Sentence]:
+    """State the bars that neither the opening nor a result has stated."""
+    results = [result.difference for result in answer.grid_results] or [one.result for one in answer.findings]
+    stated = [result.bar[:2] for result in results if result.bar]
+    bars = [bar for bar in answer.bars if not _voids(bar) and bar[:2] not in stated]
+    yield from (f"Trade-off: {_bar(answer, bar)}" for bar in bars if bar.is_trade_off)
+    for kind, summary in ((Shortfall, "Less work also rules out"), (Breach, "A limit also rules out")):
+        alike = [bar for bar in bars if isinstance(bar.gap, kind) and not bar.is_trade_off]
+        yield from (_bar(answer, bar) for bar in alike[:1])
+        if alike[1:]:
+            yield f"{summary} {names([bar.policy for bar in alike[1:]])}."
 
 
 def _selection(answer: Answer) -> Iterator[str]:

@@ -11,7 +11,7 @@ import pandas as pd
 from ksched.report.analysis.comparison import Comparison, change_on_shared_scale
 from ksched.report.analysis.estimates import changes_of
 from ksched.report.answer.columns import HEADLINES, column_name, headline_columns, rows_of
-from ksched.report.answer.leaders import gaps_beside, ranks
+from ksched.report.answer.leaders import ranks
 from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import VERDICT_NAMES
 from ksched.report.charts.figure import NEUTRAL, VERDICT_COLOURS, Figure, Spec
@@ -42,6 +42,7 @@ _SHAPES = {
     "exploratory": "diamond",
     "equal": "triangle-right",
     "incomparable": "cross",
+    "trade-off": "cross",
 }
 _RESULTS = VERDICT_NAMES | {"undecided": "no verdict"}  # not significant, or with an objection
 MAX_PANELS = 36
@@ -221,9 +222,9 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
         caption = f"Dot: one {kind}; bar: all {kind}s measured together, as in the tables."
     elif workload in comparison.of_whole_replays:
         caption = f"Dot: one {comparison.replicate_kinds[workload]}; bar: the trace itself."
-    for policy in comparison.policies:
-        gaps = gaps_beside(comparison, policy, workload, comparison.answer.column)
-        caption += "".join(f" {policy} {gap.against(other)}." for other, gap in list(gaps.items())[:1])
+    for bar in comparison.answer.bars:
+        if workload in bar.workloads:
+            caption += f" {bar.gap.fault(bar.policy, bar.other)}."
     spec = {"concat": list(panels.values()), "columns": MAX_RUN_PANELS}
     note = subset_note(comparison, [workload], list(panels))
     return [Figure("seeds", "Individual runs", caption, with_note(spec, note))]

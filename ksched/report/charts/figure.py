@@ -24,6 +24,7 @@ PALETTE = [
 VERDICT_COLOURS = {
     "better": "#17916a", "worse": "#d9480f", "higher": "#2f6fde", "lower": "#2f6fde",
     "undecided": NEUTRAL, "untested": NEUTRAL, "exploratory": "#8a63d2", "equal": NEUTRAL, "incomparable": "#b58900",
+    "trade-off": "#b58900",
 }  # fmt: skip
 _RESOURCES = re.compile(rb"(?:^[ ]*/\w+ \d+ 0 R\n){2,}", re.MULTILINE)
 _FONT_OBJECT = re.compile(rb"^(\d+) 0 obj\n<<\n  /Type /Font\n  /Subtype /Type0$", re.MULTILINE)

@@ -11,12 +11,12 @@ from typing import NamedTuple
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.judge import Breach
 from ksched.report.analysis.primary import chosen_metrics
-from ksched.report.analysis.risks import Risk
 from ksched.report.answer.columns import columns_of
 from ksched.report.answer.differences import differs_visibly, shown_bound
 from ksched.report.answer.guardrails import reference_size, trade_off_metrics
-from ksched.report.answer.leaders import gaps_beside
+from ksched.report.answer.leaders import bar_of
 from ksched.report.answer.record import SMALL_CHANGE, MetricColumn
 from ksched.report.answer.selection import by_swept_policy, swept_values
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure, Spec
@@ -84,7 +84,7 @@ def trade_off(
         colours[legend] = PALETTE[(position - 1) % len(PALETTE)] if position else NEUTRAL
         for policy in variants:
             label = "/".join(swept_values(comparison, policy, workload).values())
-            is_barred = bool(gaps_beside(comparison, policy, workload, answer))
+            is_barred = bool(bar_of(comparison, policy, workload, answer))
             own_cost, own_value = means[policy]
             points.append(Point(legend, label, own_cost / cost_factor, own_value / value_factor, is_barred))
     title = f"{answer.title} against {comparison.metrics[cost.metric].noun(cost.part)}"
@@ -99,13 +99,13 @@ def trade_off(
     return [replace(figure, spec=with_note(figure.spec, subset_note(comparison, [workload], [cost, answer])))]
 
 
-def _exceeded_risks(comparison: Comparison, workload: str) -> list[Risk]:
-    gaps = (comparison.shortfalls(policy, workload).get(comparison.baseline) for policy in comparison.policies)
-    return [gap for gap in gaps if isinstance(gap, Risk)]
+def _exceeded_risks(comparison: Comparison, workload: str) -> list[Breach]:
+    gaps = (bar_of(comparison, policy, workload, comparison.answer.column) for policy in comparison.policies)
+    return [gap for gap in gaps if isinstance(gap, Breach)]
 
 
 def _limit_marks(limit: float) -> list[Spec]:
-    label = {"text": "risk limit", "color": NEUTRAL, "align": "left", "baseline": "top", "dx": 4}
+    label = {"text": "limit", "color": NEUTRAL, "align": "left", "baseline": "top", "dx": 4}
     return [
         mark("rule", {"strokeDash": [4, 4], "color": NEUTRAL}, where="!datum.order", x={"datum": limit}),
         mark("text", label, where="!datum.order", x={"datum": limit}, y={"value": 0}),

@@ -3,10 +3,9 @@
 ``compare``, ``evaluate``, ``tune``, ``Objective`` and the gym all pass their runs through :func:`measured_alike`.
 
 1. A job counts if it arrives in the measured time, by the clock of the trace, whenever it is released.
-2. A state of the cluster, such as its power or imbalance, is measured over the *common periods*. These last until the
-   slowest of the compared runs has ended. The final state of any other run holds until then.
-3. What the pods occupy, such as nodes, is averaged over the *arrival window*, since a few jobs that run for weeks
-   afterwards would dilute every difference. That window follows from the input.
+2. A total, such as energy, ends with its own run.
+3. A state of the cluster, such as its nodes or its imbalance, is averaged over the *arrival window*, since a few jobs
+   that run for weeks afterwards would dilute every difference. That window follows from the input.
 
 Only utilisation and goodput, which are shares of it by definition, cover a run's own length.
 """
@@ -49,12 +48,14 @@ class Timeline(NamedTuple):
     Attributes:
         first_us: The first arrival of a pod.
         last_us: The last one, or the end of a history.
-        batch_end_us: When all pods would have ended without waits, if most run mainly after the last arrival.
+        end_us: When all pods would have ended without waits, or the horizon.
+        batch_end_us: The same, if most run mainly after the last arrival.
         is_start_up: Whether the pods arrive within a short time and never end. Only the state that they reach counts.
     """
 
     first_us: int = 0
     last_us: int = 0
+    end_us: int = 0
     batch_end_us: int | None = None
     is_start_up: bool = False
 
@@ -68,28 +69,18 @@ class SharedTimeline:
 
 
 def measured_alike(runs: Iterable[Run]) -> list[Run]:
-    """Narrow each run to the window of its cell, list the same owners in all, and share a workload's periods."""
+    """Narrow each run to the window of its cell, list the same owners in all, and share a workload's timeline."""
     windows = [replace(select_window(run), _owners=None) for run in runs]
     owners = SharedOwners(windows)
-    return with_common_periods([replace(run, _owners=owners) for run in windows])
+    alone = [replace(run, _owners=owners, _shared=None) for run in windows]
+    timelines = {_input_of(run): SharedTimeline(run) for run in reversed(alone)}
+    return [replace(run, _shared=timelines[_input_of(run)]) for run in alone]
 
 
-def with_common_periods(runs: list[Run]) -> list[Run]:
-    """Tell each run with which of these it is compared."""
-
-    def workload(run: Run) -> tuple[object, ...]:
-        seed = None if run.is_window_of_replay else run.axes.get("seed")
-        return run.trace.get("content_hash"), seed, horizon_us(run), str(run.facts.get("start"))
-
-    alone = [replace(run, _longest=None, _shared=None) for run in runs]
-    shared = {workload(run): SharedTimeline(run) for run in reversed(alone)}
-    longest = {workload(run): run for run in sorted(alone, key=lambda run: run.t_end_us)}
-    return [replace(run, _longest=longest[workload(run)], _shared=shared[workload(run)]) for run in runs]
-
-
-def longest_run(run: Run) -> Run:
-    """Return the run that ends last among those with which one is compared."""
-    return run._longest or run
+def _input_of(run: Run) -> tuple[object, ...]:
+    """Return what decides the timeline of a run."""
+    seed = None if run.is_window_of_replay else run.axes.get("seed")
+    return run.trace.get("content_hash"), seed, horizon_us(run), str(run.facts.get("start"))
 
 
 # --- jobs -----------------------------------------------------------------------------------------------------------
@@ -156,7 +147,7 @@ def is_measured(run: Run, times_us: npt.ArrayLike) -> Bools:
     return np.asarray(np.searchsorted(edges, times, side="right") % 2 == 1)
 
 
-# --- a run's own length, and the common periods ---------------------------------------------------------------------
+# --- a run's own length ---------------------------------------------------------------------------------------------
 
 
 def own_periods(tables: RunTables) -> list[Period]:
@@ -170,11 +161,11 @@ def own_periods(tables: RunTables) -> list[Period]:
     return periods_until(run, end_us)
 
 
-def common_periods(run: Run) -> list[Period]:
-    """Return a replicate's measured periods, and otherwise the time until the slowest compared run has ended."""
+def planned_periods(run: Run) -> list[Period]:
+    """Return a replicate's measured periods, even if its run ends earlier, and otherwise the whole run."""
     end_us = _fixed_end_us(run)
     if end_us is None:
-        end_us = longest_run(run).t_end_us
+        end_us = run.t_end_us
     return periods_until(run, _within_horizon(run, end_us))
 
 
@@ -226,10 +217,18 @@ def arrival_window(run: RunTables) -> list[Period]:
     return arrival_periods(run)
 
 
+def state_periods(run: RunTables) -> list[Period]:
+    """Return the periods over which a state is averaged: the arrival window, or else the end of the run."""
+    window = arrival_window(run)
+    if window or run.run.replicate:
+        return window
+    return [(run.run.t_end_us, run.run.t_end_us + 1)]
+
+
 def arrival_periods(run: RunTables) -> list[Period]:
     """Return the measured periods between the first arrival and the last; none if all jobs arrive at once."""
     first_us, last_us, *_ = timeline_of(run)
-    periods = common_periods(run.run)
+    periods = planned_periods(run.run)
     # A separate period ends after its own last arrival.
     if _fixed_end_us(run.run) is not None and (last_us > first_us or run.run.replicate["measure_from_us"]):
         last_us = periods[-1][1]
@@ -249,7 +248,7 @@ def measured_end_us(run: Run, batch_end_us: int | None) -> int | None:
     if batch_end_us is None or not _measures_last_jobs(run):
         return None
     end_us = _within_horizon(run, batch_end_us)
-    return end_us if end_us > common_periods(run)[-1][0] else None
+    return end_us if end_us > planned_periods(run)[-1][0] else None
 
 
 def _measures_last_jobs(run: Run) -> bool:
@@ -285,13 +284,16 @@ def _read_timeline(replay: RunTables) -> Timeline:
     if not run.pending_time_meaningful or not is_submitted.any():
         return Timeline()
     if "observed_us" in run.facts:
-        return Timeline(0, _within_horizon(run, int(run.facts["observed_us"])))
+        observed_us = _within_horizon(run, int(run.facts["observed_us"]))
+        return Timeline(0, observed_us, observed_us)
 
     begins_us = begins_us[is_submitted]
     first_us = int(begins_us.min())
     last_us = int(begins_us.max())
     if holder := features.holder(run.facts):
-        return Timeline(first_us, last_us, end_of_batch_us(*holder.earliest_spans_us(replay)))
+        begins_us, ends_us = holder.earliest_spans_us(replay)
+        end_us = horizon_us(run) or np.fmax.reduce(ends_us, initial=last_us)
+        return Timeline(first_us, last_us, int(end_us), end_of_batch_us(begins_us, ends_us))
 
     finished_us = begins_us + US_PER_S * fastest_seconds(replay, "replicas")[is_submitted]
     deleted_us = columns_of(replay, "replicas").floats("t_end_us")[is_submitted]
@@ -301,7 +303,7 @@ def _read_timeline(replay: RunTables) -> Timeline:
     input_end_us = horizon_us(run) or np.fmax.reduce(ends_us, initial=last_us)
     ends_us[is_lasting] = input_end_us
     is_start_up = bool(is_lasting.all()) and horizon_us(run) is None and last_us <= _MAX_START_UP_US
-    return Timeline(first_us, last_us, end_of_batch_us(begins_us, ends_us), is_start_up)
+    return Timeline(first_us, last_us, int(input_end_us), end_of_batch_us(begins_us, ends_us), is_start_up)
 
 
 def end_of_batch_us(begins_us: Floats, ends_us: Floats) -> int | None:

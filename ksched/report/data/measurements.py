@@ -20,11 +20,10 @@ import numpy as np
 
 from ksched.common.cache_files import code_digest, read_cached, write_cached_among_files
 from ksched.common.files import file_sha256
-from ksched.report.data.counting import longest_run
 from ksched.report.data.results import Results, Run
 
 FILE = "measurements.cache"
-_QUESTION_KEYS = ("name", "question", "axes", "baseline", "focus", "primary")
+_QUESTION_KEYS = ("name", "question", "axes", "baseline", "focus", "primary", "limits", "risk_limits")
 """The keys of an experiment that choose what is compared, and change no value of a run."""
 _COLLECTIONS = {"dict": dict, "tuple": tuple, "frozenset": frozenset}
 T = TypeVar("T")
@@ -75,8 +74,8 @@ def kept(run: Run, key: object, measure: Callable[[], T]) -> T:
         return measure()
     if run._missed_faults:  # a further seed may reach one
         key = (key, "missed faults")
-    period = (run._shared and run._shared.first.run_id, longest_run(run).t_end_us)
-    name = hashlib.sha256(json.dumps([run.replicate, period, _encode(key)]).encode()).hexdigest()[:24]
+    timeline = run._shared and run._shared.first.run_id
+    name = hashlib.sha256(json.dumps([run.replicate, timeline, _encode(key)]).encode()).hexdigest()[:24]
     text = measurements.used.get(name) or measurements.stored.get(name) or json.dumps(_encode(measure()))
     measurements.used[name] = text
     return cast(T, _DECODER.decode(text))

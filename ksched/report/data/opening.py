@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from ksched.common.documents import read_document
 from ksched.common.result_directory.consent import remember_consent
 from ksched.common.result_directory.layout import PLACED_AGAIN, SCHEMA_VERSION, is_run, planned_ids
-from ksched.common.result_directory.migrations import migrated_facts
+from ksched.common.result_directory.migrations import migrated_experiment, migrated_facts
 from ksched.errors import InputError
 from ksched.report.data.counting import measured_alike
 from ksched.report.data.missed_faults import with_missed_faults
@@ -60,6 +61,7 @@ def open_results(directory: Path | str, *, run_code: bool | None = None) -> Resu
         for run_id, axes in cells or ((name, {k: str(v) for k, v in facts[name]["axes"].items()}) for name in facts)
         if run_id in facts
     ]
+    finished = [replace(run, _chosen_keys=chosen_keys(plan)) for run in finished]
     failed = _failed(folders, facts, cells)
     if not finished:
         raise _nothing_finished(directory, plan, stored, failed)
@@ -74,6 +76,11 @@ def open_results(directory: Path | str, *, run_code: bool | None = None) -> Resu
         stale=len(set(stored) - planned_ids(plan)) if cells else 0,
         _run_code=run_code,
     )
+
+
+def chosen_keys(plan: Mapping[str, Any]) -> frozenset[str]:
+    """Return the keys that ksched chose, given the content of plan.json."""
+    return frozenset(choice["key"] for choice in plan.get("choices", ()))
 
 
 def runs_placed_again(results: Results) -> list[Run]:
@@ -266,4 +273,4 @@ def _read_experiment(path: Path) -> dict[str, Any]:
     names = {
         key: document.written((key,)) for key in ("name", "question") if not isinstance(document.data.get(key, ""), str)
     }
-    return {**document.data, **names}
+    return migrated_experiment({**document.data, **names})

@@ -13,8 +13,7 @@ from ksched.common.documents import Document, validated
 from ksched.common.power import EnergyOptions, NodePower, RatedPower
 from ksched.common.signals import Series, constant_series, daily_series, local_date, signals_of
 from ksched.errors import InputError
-from ksched.question import autoscaling_of
-from ksched.report.data.counting import Period, common_periods, longest_run
+from ksched.report.data.counting import Period, planned_periods
 from ksched.report.data.occupancy import has_served_usage, node_intervals, split_intervals, usage_intervals
 from ksched.report.data.results import Run, RunTables, once_a_run
 
@@ -66,8 +65,8 @@ def has_energy(run: Run) -> bool:
 
 
 def energy_periods(run: Run) -> list[Period]:
-    """Return the common periods of a window. Energy is a total, so that of a draw includes its warm-up and drain."""
-    return common_periods(run) if run.is_window_of_replay else [(0, longest_run(run).t_end_us)]
+    """Return the periods of a window. Energy is a total, so that of a draw includes its warm-up and drain."""
+    return planned_periods(run) if run.is_window_of_replay else [(0, run.t_end_us)]
 
 
 def takes_time(run: Run) -> bool:
@@ -88,13 +87,13 @@ def rate_of(run: RunTables, options: EnergyOptions, name: str) -> Rate | None:
 def hourly_rate(run: Run, by_hour: tuple[float, ...]) -> Rate:
     """Repeat the values of the hours of a day. A trace without dates begins at midnight."""
     start = run.facts.get("start") or {"unix_us": 0, "tz": "UTC"}
-    return Rate({"": daily_series(by_hour, local_date(start["unix_us"], start["tz"]), 0, longest_run(run).t_end_us)})
+    return Rate({"": daily_series(by_hour, local_date(start["unix_us"], start["tz"]), 0, run.t_end_us)})
 
 
 @once_a_run
 def signal_rates(replay: RunTables) -> dict[str, Rate]:
-    """Return the signals by name. Each run stores its own span of them, so they are read from the longest."""
-    run = longest_run(replay.run)
+    """Return the signals by name."""
+    run = replay.run
     if "signals" not in run.counts:
         return {}
     return {name: Rate(signal.series, f"{name}_key") for name, signal in signals_of(run.arrow("signals")).items()}
@@ -112,16 +111,10 @@ def hardware(run: RunTables) -> pd.DataFrame:
 
 @once_a_run
 def load_intervals(replay: RunTables) -> pd.DataFrame:
-    """Return the intervals of constant load, each with its node's hardware. The load of GPUs is their allocation.
-
-    The final state lasts until the end of the common period, unless an autoscaler could remove the node.
-    """
+    """Return the intervals of constant load, each with its node's hardware. The load of GPUs is their allocation."""
     steps = modelled_watts(replay)
     intervals = usage_intervals(replay) if steps is None and has_served_usage(replay) else node_intervals(replay)
-    ends_us = np.minimum(intervals["end"], replay.run.t_end_us)
-    final = np.flatnonzero(intervals["end"] > replay.run.t_end_us)
-    ends_us[final[stays_on(replay)[intervals["row"][final]]]] = longest_run(replay.run).t_end_us
-    intervals = intervals | {"end": ends_us}
+    intervals = intervals | {"end": np.minimum(intervals["end"], replay.run.t_end_us)}
     if steps is not None:
         intervals, rows = split_intervals(replay, intervals, steps)
         intervals |= {"watts": steps["watts"].to_numpy()[rows], "watts_if_idle": steps["idle_watts"].to_numpy()[rows]}
@@ -137,29 +130,6 @@ def modelled_watts(run: RunTables) -> pd.DataFrame | None:
     if options is not None and options.model is not None:
         raise InputError("the runs were made without this model", where="energy.model", hint="run the experiment again")
     return None
-
-
-def stays_on(replay: RunTables) -> npt.NDArray[np.bool_]:
-    """Mark the rows of ``nodes`` that no autoscaler could remove after the run: it takes empty ones above a minimum."""
-    nodes = replay.nodes
-    stays = np.ones(len(nodes), dtype=np.bool_)
-    options = autoscaling_of(replay.run.config)
-    scaler = options.get("scaler") or {}
-    machines = replay.optional("node_costs")
-    if machines is None or not (scaler or options.get("recorded")) or scaler.get("scale_down_enabled") is False:
-        return stays
-    minimums = {name: group.get("min", 0) for name, group in options.get("groups", {}).items()}
-    if (recorded := replay.optional("recorded_groups")) is not None:
-        minimums |= dict(zip(recorded["group"], recorded["min"], strict=True))
-    intervals = node_intervals(replay)
-    is_final = intervals["end"] > replay.run.t_end_us
-    rows = intervals["row"][is_final]
-    left = pd.DataFrame({"row": rows, "is_busy": intervals["workload_pods"][is_final] > 0})
-    left["group"] = nodes["node"].map(dict(zip(machines["node"], machines["group"], strict=True))).to_numpy()[rows]
-    # Busy nodes count towards the minimum.
-    for group, own in left.sort_values("is_busy", ascending=False, kind="stable").groupby("group"):
-        stays[own["row"].to_numpy()[max(minimums.get(group, 0), int(own["is_busy"].sum())) :]] = False
-    return stays
 
 
 def drawn_watts(held: pd.DataFrame, options: EnergyOptions, *, above_idle: bool = False) -> Floats:

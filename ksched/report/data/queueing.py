@@ -49,13 +49,6 @@ def waiting_share(run: RunTables) -> float:
     return float(has_queued(run).mean()) if len(columns_of(run, "job_records")) else 0.0
 
 
-def late_start_share(run: RunTables) -> float:
-    """Return the share of a run's jobs that queued before their first start. A job that moves also waits later."""
-    jobs = columns_of(run, "job_records")
-    is_late = ~jobs.is_known("t_start_us") | (jobs.ints("t_start_us") != jobs.ints("t_submit_us", -1))
-    return float((has_queued(run) & is_late).mean()) if len(jobs) else 0.0
-
-
 def backlog_share(run: RunTables) -> float:
     """Return the share of a run's jobs that queued for the control plane, and not for resources."""
     if "startup" not in run.run.counts or not len(columns_of(run, "job_records")):

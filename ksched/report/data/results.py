@@ -110,8 +110,8 @@ class Run:
     """The experiment file that the results were opened with."""
     _measurements: RunMeasurements | None = field(default=None, repr=False, compare=False, kw_only=True)
     _run_code: bool | None = field(default=None, repr=False, compare=False, kw_only=True)
-    _longest: Run | None = field(default=None, repr=False, compare=False, kw_only=True)
-    """The run on the same workload that ends last."""
+    _chosen_keys: frozenset[str] = field(default=frozenset(), repr=False, compare=False, kw_only=True)
+    """The keys of the experiment that ksched chose."""
     _shared: counting.SharedTimeline | None = field(default=None, repr=False, compare=False, kw_only=True)
     _owners: SharedOwners | None = field(default=None, repr=False, compare=False, kw_only=True)
     _completed: dict[str, pa.Table] = field(default_factory=dict, repr=False, compare=False, kw_only=True)

@@ -320,7 +320,7 @@ report:
       n: [integer, "Pairs.", pairs]
       method: [string, "Method of the interval of diff; `trace bootstrap` marks a resampled trace."]
       family: [string, "primary (part of the tested family of metrics) or secondary."]
-      verdict: [string, "The test result: better, worse, higher, lower, undecided, equal, untested, exploratory or incomparable."]
+      verdict: [string, "The test result: better, worse, higher, lower, undecided, equal, untested, exploratory, trade-off or incomparable."]
       note: [string, "Caveats for this row."]
       comparable: [boolean, "False if it favours the side that did less work, or the rules differ."]
       typical: [number, "The typical change where replicates differ (Hodges-Lehmann), or a resampled trace's own.", "% or `unit`"]

@@ -39,17 +39,10 @@ _OF_CARBON = (*_OF_ENERGY, energy_need(CARBON, "300"))
 
 
 def kilowatt_hours(
-    run: RunTables,
-    options: EnergyOptions,
-    rate: Rate | None = None,
-    *,
-    above_idle: bool = False,
-    until_own_end: bool = False,
+    run: RunTables, options: EnergyOptions, rate: Rate | None = None, *, above_idle: bool = False
 ) -> float:
     """Integrate the power of all nodes over the run or its window, weighted by a ``rate``."""
     periods = power.energy_periods(run.run)
-    if until_own_end:
-        periods = [(min(begin, run.run.t_end_us), min(end, run.run.t_end_us)) for begin, end in periods]
     intervals = power.load_intervals(run.replay)
     intervals = intervals[(intervals["end"] > periods[0][0]) & (intervals["begin"] < periods[-1][1])]
     watts = power.drawn_watts(intervals, options, above_idle=above_idle)
@@ -77,7 +70,7 @@ def final_watts(run: RunTables, options: EnergyOptions) -> float:
     return float(power.drawn_watts(held, options).sum())
 
 
-def _total(run: RunTables, signal: str = "", *, above_idle: bool = False, until_own_end: bool = False) -> float:
+def _total(run: RunTables, signal: str = "", *, above_idle: bool = False) -> float:
     """Return the kilowatt-hours, weighted by a ``signal`` if one is named; NaN if the run has none."""
     options = energy_options(run)
     if options is None or not takes_time(run.run):
@@ -85,12 +78,12 @@ def _total(run: RunTables, signal: str = "", *, above_idle: bool = False, until_
     rate = power.rate_of(run, options, signal) if signal else None
     if signal and rate is None:
         return math.nan
-    return kilowatt_hours(run, options, rate, above_idle=above_idle, until_own_end=until_own_end)
+    return kilowatt_hours(run, options, rate, above_idle=above_idle)
 
 
 @metric("energy", title="Energy", unit="kWh", better="lower", covers="total", needs=_OF_ENERGY)
 def energy(run: RunTables) -> float:
-    """Energy of all nodes until the slowest policy has finished, from their watts, published curves or `energy.model`.
+    """Energy of all nodes until the run's last job has ended, from their watts, published curves or `energy.model`.
     CPU load is the served usage where `usage` is replayed, and otherwise the requests."""
     return _total(run)
 
@@ -144,40 +137,6 @@ def job_carbon(run: RunTables) -> float:
 
 
 @metric(
-    "energy_to_own_end",
-    title="Energy until its own end",
-    unit="kWh",
-    better="lower",
-    covers="total",
-    needs=_OF_ENERGY,
-)
-def energy_to_own_end(run: RunTables) -> float:
-    """Like `energy`, but until the policy's own last job has ended, as if the cluster were then switched off."""
-    return _total(run, until_own_end=True)
-
-
-@metric(
-    "energy_price_to_own_end",
-    title="Price of energy until its own end",
-    unit="money",
-    better="lower",
-    covers="total",
-    needs=(*_OF_ENERGY, energy_need(PRICE, "0.2")),
-)
-def energy_price_to_own_end(run: RunTables) -> float:
-    """Cost of `energy_to_own_end`, at the price per kWh of each node and time."""
-    return _total(run, PRICE, until_own_end=True)
-
-
-@metric(
-    "carbon_to_own_end", title="Carbon until its own end", unit="kg", better="lower", covers="total", needs=_OF_CARBON
-)
-def carbon_to_own_end(run: RunTables) -> float:
-    """CO2 emissions of `energy_to_own_end`, at the carbon intensity of each node and time."""
-    return _total(run, CARBON, until_own_end=True) / 1000
-
-
-@metric(
     "power_final",
     title="Power at the end",
     unit="W",
@@ -191,12 +150,6 @@ def power_final(run: RunTables) -> float:
     return final_watts(run, options) if options and not takes_time(run.run) else math.nan
 
 
-_OVER_COMMON_PERIOD = (energy, job_energy, energy_price, carbon, job_carbon)
-ENERGY = (*_OVER_COMMON_PERIOD, energy_to_own_end, energy_price_to_own_end, carbon_to_own_end, power_final)
-OVER_COMMON_PERIOD = tuple(one.name for one in _OVER_COMMON_PERIOD)
-UNTIL_OWN_END = {
-    energy.name: energy_to_own_end.name,
-    energy_price.name: energy_price_to_own_end.name,
-    carbon.name: carbon_to_own_end.name,
-}
-"""For each metric that includes the idle time until the slowest policy has finished, the one without it."""
+_TOTALS = (energy, job_energy, energy_price, carbon, job_carbon)
+ENERGY = (*_TOTALS, power_final)
+SUMS_OF_POWER = tuple(one.name for one in _TOTALS)

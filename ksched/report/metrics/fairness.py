@@ -274,7 +274,7 @@ _OF_DEADLINES = (TIMED, owner_need("deadlines", "deadline"))
 
 
 @once_a_run
-def _has_deadlines(run: RunTables) -> bool:
+def has_deadlines(run: RunTables) -> bool:
     submitters = optional_columns(run, "submitters")
     if submitters is None or not submitters.is_known("t_deadline_us").any():  # this saves building run.jobs
         return False
@@ -293,7 +293,7 @@ def _has_deadlines(run: RunTables) -> bool:
 def deadline_misses(run: RunTables) -> float:
     """Share of the jobs with a deadline that ended after it or were not done by it. A deadline after the end of the run
     does not count unless the job had ended or was lost by then."""
-    if not _has_deadlines(run):
+    if not has_deadlines(run):
         return math.nan
     due = run.jobs[run.jobs["deadline"].notna()]
     late = due["ended"].fillna(math.inf) > due["deadline"]
@@ -305,7 +305,7 @@ def deadline_misses(run: RunTables) -> float:
 def tardiness_mean(run: RunTables) -> float:
     """Time by which a job ended after its deadline, or 0 if it met it; mean over the jobs with a deadline. A job that
     was not done counts until the end of the run."""
-    if not _has_deadlines(run):
+    if not has_deadlines(run):
         return math.nan
     due = run.jobs[run.jobs["deadline"].notna()]
     late_s = due["ended"].fillna(run.run.t_end_us / 1e6) - due["deadline"]

@@ -13,7 +13,7 @@ import numpy.typing as npt
 from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Floats, Ints
 from ksched.report.data.column_arrays import ColumnArrays, columns_of
-from ksched.report.data.counting import arrivals_us, common_periods, durations_us
+from ksched.report.data.counting import arrivals_us, durations_us, state_periods
 from ksched.report.data.occupancy import state_series
 from ksched.report.data.queueing import has_queued
 from ksched.report.data.results import RunTables, last_attempts, once_a_run
@@ -255,7 +255,7 @@ def makespan(run: RunTables) -> float:
 
 def _durations(run: RunTables, column: str, times: Ints) -> Floats:
     """Return how long each state lasts. Utilisation is a share of the run's own length by definition."""
-    return durations_us(run.periods_us if column.startswith("allocated") else common_periods(run.run), times)
+    return durations_us(run.periods_us if column.startswith("allocated") else state_periods(run), times)
 
 
 def _final(run: RunTables, column: str) -> float:
@@ -319,16 +319,15 @@ def _of_states(name: str, statistic: str) -> Metric:
         return {resource: 100 * reduce(run, f"{column}_{resource}") for resource in resources}
 
     meaning = f"{when} {meaning}."
-    is_time_average = statistic == "mean" and better != "none"
-    if is_time_average:
-        meaning += " The time lasts until the slowest policy has finished."
+    if statistic == "mean" and better != "none":
+        meaning += " The time is that of `nodes_in_use_mean`."
     if statistic != "final":
         meaning += " Estimated from samples." if name == "stranded" else " Exact in timed replays, otherwise sampled."
     parts = (*_RESOURCES, "disk") if name == "stranded" else _RESOURCES
     shipped = Metric(f"{name}_{statistic}", f"{title}, {word}", "%", better, function, meaning=meaning, parts=parts)
     adjective = "" if statistic == "mean" else word
     covers: Covers = "jobs" if statistic == "final" else "run"
-    return replace(shipped, term=f"{adjective} {{part}} {term}", covers=covers, is_time_average=is_time_average)
+    return replace(shipped, term=f"{adjective} {{part}} {term}", covers=covers)
 
 
 @metric(

@@ -88,7 +88,6 @@ class Metric:
         function: The function that computes it.
         meaning: That function's docstring, as one paragraph.
         part_units: The unit of each part, if the parts differ in their units.
-        is_time_average: Whether it is a mean over the time until the slowest of the compared runs has ended.
 
     Examples:
         >>> run = ksched.report.RunTables(ksched.open_results("results/example").finished[0])
@@ -118,7 +117,6 @@ class Metric:
     part_units: Mapping[str, str] = field(default_factory=dict, repr=False, hash=False)
     allowance: Callable[[RunTables], float] | None = field(default=None, repr=False)
     by_service: Callable[[RunTables], Mapping[str, float]] | None = field(default=None, repr=False)
-    is_time_average: bool = field(default=False, repr=False)
 
     def __post_init__(self) -> None:
         for name, kind in {"covers": Covers, "better": Better, "topic": TopicName, "tested_by": Replicates}.items():
@@ -172,6 +170,10 @@ class Metric:
             raise self._failure(run, "it returned an infinite number")
         return found
 
+    def defined(self, run: RunTables) -> dict[str, float]:
+        """Compute the values by part, without those that are NaN."""
+        return {part: value for part, value in self(run).items() if not math.isnan(value)}
+
     def _tables(self, run: RunTables) -> RunTables:
         """Add the columns of the user's tables for a user's function, and for no other."""
         if isinstance(run, TablesWithOwnColumns):
@@ -224,7 +226,7 @@ def metric(
             column of ``jobs``.
         parts: All parts that the function can return. A request for another one is then refused before any run.
         covers: What the value describes: "jobs", or the state of the cluster as a mean or peak over the "run" or over
-            the time of "arrivals", or as a "total" over the run. A policy cannot win the last three by idling.
+            the time of "arrivals", or as a "total" over the run. A gain in the last three has a limit on slowdown.
         term: Its name in a sentence, in which ``{part}`` stands for the part. By default it is made from the title.
         topic: The metric's category, which selects the baseline, the usual rival and the main figure: "waits",
             "fill", "placement" (nodes in use), "preferences", "cost", "snapshot", "overload" or "other".
@@ -277,11 +279,6 @@ def metric(
         )
 
     return decorate
-
-
-def as_time_average(declared: Metric) -> Metric:
-    """Mark a built-in metric that averages a state of the cluster over the common periods."""
-    return replace(declared, is_time_average=True)
 
 
 def all_metrics(extra: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
@@ -359,6 +356,11 @@ def is_shipped(metric: Metric) -> bool:
     """Return whether a metric is one of ksched's, and not a user's of the same name."""
     shipped = shipped_metrics().get(metric.name)
     return shipped is not None and shipped.function is metric.function
+
+
+def has_shipped_code(metric: Metric) -> bool:
+    """Return whether a metric's function is ksched's own code."""
+    return is_shipped_module(getattr(metric.function, "__module__", None) or "")
 
 
 def unaltered_names(metrics: Iterable[Metric]) -> frozenset[str]:

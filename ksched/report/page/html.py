@@ -19,7 +19,7 @@ from ksched.report import charts
 from ksched.report.analysis.axes import varied_axes
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.divergence import Divergence
-from ksched.report.answer.building import cannot_separate
+from ksched.report.answer import validity
 from ksched.report.answer.columns import other_primary_columns
 from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import headline
@@ -27,7 +27,6 @@ from ksched.report.answer.service_sentences import next_steps
 from ksched.report.cache import chart_library
 from ksched.report.charts.sweep import GUARDRAILS
 from ksched.report.data.results import Run
-from ksched.report.page import validity
 from ksched.report.page.files import PageFiles, figure_anchor
 from ksched.report.page.first_page import first_figures
 from ksched.report.page.numbers import NOTHING, scale
@@ -273,7 +272,7 @@ def _workload(
         "name": comparison.answer.workloads[workload],
         "described": describe_workload(comparison, workload),
         "gantt": gantt(comparison, workload),
-        "tied": cannot_separate(comparison, workload),
+        "tied": validity.cannot_separate(comparison, workload),
         "metrics": metric_rows(comparison, workload),
         "figures": remaining(figures or ()),
         "sections": [(part, drawn) for part, drawn in parts if drawn or part.sentences or part.tables],

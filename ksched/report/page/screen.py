@@ -16,13 +16,13 @@ from ksched.common.result_directory.layout import TABLE
 from ksched.common.stored_notes import import_records
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.answer import validity
 from ksched.report.answer.columns import cells_of, column_name
 from ksched.report.answer.differences import from_baseline, gap_closed, shown_bound
 from ksched.report.answer.leaders import standings
 from ksched.report.answer.record import Significance
 from ksched.report.answer.selection import by_swept_policy, costs_against
 from ksched.report.answer.sentences import MAX_WORDS, Background, caveat, headline, limits
-from ksched.report.page import validity
 from ksched.report.page.numbers import listed
 from ksched.report.page.overview import describe_workload, origin_of, scope
 from ksched.report.page.sections.explanation import explanation

@@ -220,7 +220,7 @@ def legends(comparison: Comparison, shown: Collection[tuple[str, MetricColumn]] 
     if len(reasons) > _MAX_REASONS:
         reasons[_MAX_REASONS:] = ["comparison.csv has the reason for each"]
     if reasons:
-        texts.append(f"{UNEQUAL_WORK}\N{NO-BREAK SPACE}incomparable: {'; '.join(reasons)}")
+        texts.append(f"{UNEQUAL_WORK}\N{NO-BREAK SPACE}no win: {'; '.join(reasons)}")
     return texts
 
 

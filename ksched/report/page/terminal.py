@@ -13,10 +13,10 @@ from ksched.common.plugin_warnings import not_printed
 from ksched.errors import short_path
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.divergence import first_divergences
+from ksched.report.answer import validity
 from ksched.report.answer.columns import columns_of
 from ksched.report.answer.sentences import headline
 from ksched.report.answer.service_sentences import WithPath, next_steps
-from ksched.report.page import validity
 from ksched.report.page.overview import describe_workloads, notation, policy_descriptions, scope, table_notes
 from ksched.report.page.sections.explanation import explanation
 from ksched.report.page.summary_table import STYLES, all_rows, summary_table, text_lines

@@ -12,7 +12,7 @@ from ksched.benchmark.run import fitting_suite, run_scenarios
 from ksched.benchmark.scorecard import Scorecard
 from ksched.benchmark.suite import load_suite
 from ksched.errors import InputError
-from ksched.experiments.study.defaults.setting import JOB_OVERHEADS
+from ksched.experiments.study.defaults.model import _OVERHEAD, RESUMING
 from ksched.traces.download.data_sets import data_set_of
 
 MAIN, QUICK, HELD_OUT = (load_suite(4, stage) for stage in ("main", "quick", "held-out"))
@@ -60,7 +60,7 @@ def test_a_job_policy_is_refused_before_any_run(tmp_path):
 
 
 def test_a_comparison_charges_what_the_benchmark_does():
-    assert load_suite(3).common["job_overheads"] == JOB_OVERHEADS
+    assert load_suite(3).common["job_overheads"] == dict.fromkeys(RESUMING, _OVERHEAD)
 
 
 def test_a_scorecard_shows_each_value_beside_its_bound(tmp_path):

@@ -5,13 +5,17 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 from types import SimpleNamespace
+from unittest.mock import patch
 
 import pandas as pd
 
 from ksched.report.analysis.collection import Collected
 from ksched.report.analysis.comparison import PAIR_COLUMNS, Comparison, _among_variants, _estimates, _frame
+from ksched.report.analysis.limits import limit_table
+from ksched.report.analysis.measures import Measures, Reading, Record, Records
+from ksched.report.analysis.rules import Rules
 from ksched.report.analysis.work import Work
-from ksched.report.answer.building import build_answer
+from ksched.report.answer import building
 from ksched.report.metrics.registry import all_metrics
 
 Values = Mapping[str, Mapping[str, Sequence[float]]]
@@ -21,7 +25,27 @@ Values = Mapping[str, Mapping[str, Sequence[float]]]
 class InventedComparison(Comparison):
     @cached_property
     def answer(self):
-        return build_answer(self)  # without the warnings, which need real runs
+        with patch.object(building, "collect_warnings", return_value=[]):  # they need real runs
+            return building.build_answer(self)
+
+
+def table(**keys):
+    """Build the table of limits from an experiment's keys."""
+    known = all_metrics()
+    return limit_table(keys, known, lambda text, key: (known[text.partition(".")[0]], text.partition(".")[2]))
+
+
+def record(metrics, limits, work=Work(1.0, 1.0), rules=Rules()):  # noqa: B008
+    """Build a policy's record from its values: metric, or metric.part -> a value a seed."""
+    by_seed = {}
+    for seed in range(max(map(len, metrics.values()), default=1)):
+        readings = {}
+        for limit in limits.rows:
+            named = ((*name.partition("."), seeds) for name, seeds in metrics.items() if seed < len(seeds))
+            values = {part: seeds[seed] for name, _, part, seeds in named if name == limit.metric.name}
+            readings[limit.key] = Reading({part: value for part, value in values.items() if limit.part in ("", part)})
+        by_seed[str(seed)] = Measures(work, rules, readings)
+    return Record(by_seed)
 
 
 def invented(
@@ -30,9 +54,14 @@ def invented(
     primary: Sequence[str] | None = None,
     question: str = "",
     work: Mapping[str, Work] | None = None,
+    rules: Mapping[str, Rules] | None = None,
     focus: Sequence[str] = (),
+    **keys,
 ) -> Comparison:
-    """``values``, or workload -> values. ``primary``: the metrics that are tested, by default all."""
+    """``values``, or workload -> values. ``primary``: the metrics that are tested, by default all.
+
+    The judge reads the same values, under the limits of the experiment's ``keys``.
+    """
     first = next(iter(next(iter(values.values())).values()))
     by_workload = values if isinstance(first, Mapping) else {"demo": values}
     policies = tuple(next(iter(by_workload.values())))
@@ -48,13 +77,18 @@ def invented(
                     if policy != policies[0] and seed < len(base):
                         pairs.append((*key, metric, part, value, base[seed], value - base[seed]))
     per_run = pd.DataFrame(rows, columns=["policy", "workload", "seed", "run_id", "metric", "part", "value"])
-    keys = list(dict.fromkeys(zip(per_run["metric"], per_run["part"], strict=True)))
-    tested = [key for key in keys if primary is None or ".".join(key).rstrip(".") in primary]
+    measured = list(dict.fromkeys(zip(per_run["metric"], per_run["part"], strict=True)))
+    tested = [key for key in measured if primary is None or ".".join(key).rstrip(".") in primary]
     known = all_metrics()
     frame = pd.DataFrame(pairs, columns=PAIR_COLUMNS)
     run = SimpleNamespace(pending_time_meaningful=True, facts={}, axes={}, replicate={}, run_id="", config={}, trace={})
     nothing = pd.DataFrame(columns=["policy"])
-    done = {(p, w): {"0": (work or {}).get(p, Work(1.0, 1.0))} for p in policies for w in by_workload}
+    limits = table(**keys)
+    records = Records()
+    for workload, some in by_workload.items():
+        for policy, metrics in some.items():
+            done = (work or {}).get(policy, Work(1.0, 1.0))
+            records.by_cell[policy, workload] = record(metrics, limits, done, (rules or {}).get(policy, Rules()))
     grid = SimpleNamespace(
         of=lambda workload: [], continuous=set(), separate=set(), resampled=set(), baseline=policies[0]
     )
@@ -67,9 +101,11 @@ def invented(
         ),
         compared=("policy",), baseline=policies[0], policies=policies, workloads=tuple(by_workload),
         seeds=tuple(per_run["seed"].unique()), metrics=known,
-        frame=_frame(known, frame, Collected(work=done), set(tested), policies[0], estimates), pairs=frame,
+        frame=_frame(known, frame, Collected(records=records), set(tested), policies[0], estimates, limits),
+        pairs=frame,
         per_run=per_run, cells={(p, w): {"policy": p, "load": w} for p in policies for w in by_workload},
-        overlap=nothing, censoring=nothing, fingerprints={}, primary=tuple(tested), work=done, _estimates=estimates,
+        overlap=nothing, censoring=nothing, fingerprints={}, primary=tuple(tested), _estimates=estimates,
+        _records=records, _limits=limits,
     )  # fmt: skip
     comparison.__dict__["runs"] = {workload: {} for workload in by_workload}
     return comparison

@@ -15,10 +15,10 @@ from ksched.errors import InputError
 from ksched.report import Comparison, RunTables, compare, metric, open_results
 from ksched.report import statistics as s
 from ksched.report.analysis.comparison import _correct, _shape
+from ksched.report.answer import validity
 from ksched.report.answer.columns import headline_columns
 from ksched.report.data.column_arrays import ColumnArrays
 from ksched.report.data.results import find_replicas
-from ksched.report.page import validity
 from tests.unit.messages import Mentions, pattern
 
 from .fabricated import Effect, Plan, fabricate

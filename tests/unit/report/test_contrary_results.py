@@ -4,8 +4,7 @@ import pytest
 
 from ksched.report.analysis.work import Work
 from ksched.report.answer.building import _contrary_bill
-from ksched.report.answer.differences import from_baseline, with_own_end
-from ksched.report.metrics.energy import UNTIL_OWN_END
+from ksched.report.answer.differences import from_baseline
 
 from .invented import invented
 
@@ -35,10 +34,3 @@ def test_the_whole_bill(hourly, whole, is_stated):
 
 def test_a_bill_for_less_work_is_not_stated():
     assert _contrary_bill(*compared("cost_provisioned", 1.5, "cost", 0.5, work={"mine": Work(0.5, 0.5)})) is None
-
-
-@pytest.mark.parametrize(("common", "own", "is_stated"), CASES)
-def test_the_energy_until_the_own_end(common, own, is_stated):
-    comparison, difference = compared("energy", common, UNTIL_OWN_END["energy"], own)
-    own_end = with_own_end(comparison, difference).own_end
-    assert (own_end and own_end.value) == (pytest.approx(135 * own) if is_stated else None)

@@ -4,7 +4,7 @@ import pandas as pd
 import pytest
 
 import ksched
-from ksched.report.page.validity import warnings
+from ksched.report.answer.validity import warnings
 
 
 @pytest.mark.slow

@@ -12,7 +12,7 @@ from ksched.errors import InputError
 from ksched.report import all_metrics, compare, open_results
 from ksched.report.analysis.comparison import pairs_and_estimates
 from ksched.report.analysis.precision import judge, parse_target
-from ksched.report.page import validity
+from ksched.report.answer import validity
 from ksched.report.statistics.signed_ranks import typical_change
 
 from .fabricated import Effect, Plan, fabricate

@@ -11,9 +11,10 @@ import pytest
 
 from ksched.report import Comparison, Results, Run, RunTables, all_metrics, compare, write_report
 from ksched.report.analysis.diagnosis import Refusals, workload_profile
+from ksched.report.answer import validity
 from ksched.report.answer.record import MetricColumn
 from ksched.report.export.latex import main_table
-from ksched.report.page import overview, validity
+from ksched.report.page import overview
 from ksched.report.views import node_use, series
 from tests.unit.messages import Mentions
 from tests.unit.report.answers import finding

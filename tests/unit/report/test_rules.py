@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import ksched
-from ksched.report.page.validity import warnings
+from ksched.report.answer.validity import warnings
 from ksched.traces.recorded.recorded_schedule import never_ran
 from ksched.traces.schema import EndState, WorkloadKind
 from tests.unit.experiments.small import S, experiment_file, make_trace

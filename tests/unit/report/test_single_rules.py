@@ -13,6 +13,7 @@ from ksched.report.analysis.work import Work
 from ksched.report.answer.differences import from_baseline
 from ksched.report.answer.sentences import _counted_costs
 from ksched.report.answer.service_sentences import _LOSSES, no_loss
+from ksched.report.answer.validity import _unused_options
 from ksched.report.data.column_arrays import ColumnArrays
 from ksched.report.data.queueing import has_changed_jobs
 from ksched.report.data.results import find_replicas
@@ -22,7 +23,6 @@ from ksched.report.page.files import figure_anchor
 from ksched.report.page.html import _context, _reading_table
 from ksched.report.page.overview import _load
 from ksched.report.page.tables import OTHER_PODS_LEGEND, legends
-from ksched.report.page.validity import _unused_options
 
 from .fabricated import small_run
 from .invented import invented

@@ -11,9 +11,10 @@ import ksched
 from ksched.benchmark.measurements import DEFAULT, Measurements
 from ksched.errors import InputError
 from ksched.experiments.study.flags import TraceStudy
-from ksched.report.analysis.eligibility import check_win, gaps_to_others
+from ksched.report.analysis.judge import judge
+from ksched.report.analysis.limits import NO_LIMITS
+from ksched.report.analysis.measures import Measures, Record
 from ksched.report.analysis.rules import Rules, Violation
-from ksched.report.analysis.work import Work, summarized
 from ksched.traces import write_trace
 from ksched_plugins.kubernetes.taint_toleration import TaintToleration
 from tests.clusters.test_recorded_queues import FLAVOR, LOCAL, history, queue, quota
@@ -192,17 +193,14 @@ def test_tuning_keeps_the_quotas_of_its_baseline(tmp_path, studies, best):
 
 
 SPLIT = Violation("gangs", "2 gangs")
-SPLITTING = {"1": Work(1, 1, rules=Rules(violations=(SPLIT,)))}
+SPLITTING = Record({"1": Measures(rules=Rules(violations=(SPLIT,)))})
 
 
 def test_a_scorecard_gives_no_speedup():
-    measured = Measurements({DEFAULT: [100], "mine": [10]}, {DEFAULT: {"1": Work(1, 1)}, "mine": SPLITTING})
+    measured = Measurements({DEFAULT: [100], "mine": [10]}, {DEFAULT: Record({"1": Measures()}), "mine": SPLITTING})
     assert measured.violation("mine") == SPLIT
     assert measured.speedup("mine") == pytest.approx(float("nan"), nan_ok=True)
 
 
-def test_the_work_of_a_violator_must_be_matched_only_if_it_is_the_baseline():
-    less = {"1": Work(0.5, 0.5)}
-    assert gaps_to_others("less", summarized({"less": less, "splitting": SPLITTING})) == {}
-    assert gaps_to_others("less", summarized({"splitting": SPLITTING, "less": less})) == {"splitting": ("work", 0.5, 1)}
-    assert check_win(SPLITTING, SPLITTING).bar is None
+def test_policies_that_both_break_a_rule_are_comparable():
+    assert judge(SPLITTING, SPLITTING, None, NO_LIMITS) is None

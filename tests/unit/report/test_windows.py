@@ -14,8 +14,8 @@ from ksched.cli.report import report_if_changed
 from ksched.errors import PluginError
 from ksched.report import RunTables, all_metrics
 from ksched.report.analysis.reasons import Reason
+from ksched.report.answer import validity
 from ksched.report.charts.by_policy import by_seed
-from ksched.report.page import validity
 from ksched.report.page.sections.explanation import explanation
 from tests.unit.report.answers import finding
 

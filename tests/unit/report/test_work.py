@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from ksched.report.analysis.eligibility import check_win
-from ksched.report.analysis.work import Work, WorkMeter, did_all_work
+from ksched.report.analysis.judge import less_work
+from ksched.report.analysis.limits import Tolerance
+from ksched.report.analysis.work import Work, work_of
 from ksched.report.answer.leaders import ranks
 from ksched.report.answer.record import MetricColumn
+from ksched.report.metrics.registry import all_metrics
 from tests.unit.report.answers import finding
 
 from .fabricated import small_run
@@ -20,12 +22,16 @@ SOON, LATE, VERY_LATE = ({"t_scheduled_us": time} for time in (40, 100, 900))
 WAIT = MetricColumn("pending_mean", "", "")
 
 
+def shortfall(own, other, metric=""):
+    return less_work(own, other, all_metrics().get(metric), Tolerance(0))
+
+
 def behind(a, b, *, timed=True, ends=(1000, 1000)) -> str:
-    meter = WorkMeter()
-    for name, pods, end in zip("ab", (a, b), ends, strict=True):
-        meter.add(name, small_run(pods, [{"gpu_count": 4}], end_us=end, timed=timed))
-    work = meter.measure()
-    return "".join(one for one, other in ("ab", "ba") if check_win({"1": work[one]}, {"1": work[other]}).bar)
+    runs = (
+        small_run(pods, [{"gpu_count": 4}], end_us=end, timed=timed) for pods, end in zip((a, b), ends, strict=True)
+    )
+    work = dict(zip("ab", map(work_of, runs), strict=True))
+    return "".join(one for one, other in ("ab", "ba") if shortfall(work[one], work[other]))
 
 
 TIMED = {
@@ -55,13 +61,6 @@ def test_less_work_in_timed_replays(a, b, expected):
     assert behind(a, b) == expected
 
 
-@pytest.mark.parametrize("pod", [SMALL, RUNNING, SERVICE, KILLED, NEVER, SOON, LATE, SERVICE | SOON, SERVICE | LATE])
-def test_the_quick_check_for_all_work_agrees_with_the_meter(pod):
-    run, meter = small_run([SMALL, pod], [{}], end_us=1000), WorkMeter()
-    meter.add("own", run)
-    assert did_all_work(run.run) == (check_win({"": meter.measure()["own"]}, {"": Work(1, 1)}).bar is None)
-
-
 @pytest.mark.parametrize(
     ("metric", "own", "measure"),
     [
@@ -74,7 +73,7 @@ def test_the_quick_check_for_all_work_agrees_with_the_meter(pod):
     ],
 )
 def test_only_a_count_of_jobs_allows_a_smaller_volume(metric, own, measure):
-    gap = check_win({"1": own}, {"1": Work(0.5, 0.7)}, metric).gap
+    gap = shortfall(own, Work(0.5, 0.7), metric)
     assert (gap and gap.measure) == measure
 
 
@@ -118,7 +117,7 @@ def test_less_work_ranks_last():
 
 def test_a_horizon_excuses_neither_lost_nor_refused_jobs():
     def behind(**work):
-        gap = check_win({"0": Work(volume=0.5, cut_off=True, **work)}, {"0": Work(0.5, 0.5, cut_off=True)}).bar
+        gap = shortfall(Work(volume=0.5, cut_off=True, **work), Work(0.5, 0.5, cut_off=True))
         return gap and gap.measure
 
     assert behind(jobs=0.499) is None

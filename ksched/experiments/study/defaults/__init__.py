@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 from ksched.experiments.file import Experiment
 from ksched.experiments.study.defaults import policies
 from ksched.experiments.study.defaults.per_workload import Model
-from ksched.experiments.study.defaults.question import ask, choose_primary, choose_risk_limits, other_goals, title
+from ksched.experiments.study.defaults.question import ask, choose_primary, other_goals, title
 from ksched.experiments.study.defaults.replicates import (
     choose_placed_again,
     choose_replicates,
@@ -84,7 +84,6 @@ def resolve(request: Request, model: Model, measured: Mapping[Fact, Any]) -> Stu
     draft.apply(choose_primary(request, asked))
     draft.apply(model.steps)
     draft.apply(choose_rollout(request))
-    draft.apply(choose_risk_limits(request))
 
     baseline = Baseline("", {}, {}, {}, {})
     rivals = policies.Rivals({}, (), {}, [])

@@ -25,8 +25,7 @@ from ksched.question import (
     metrics_of_features,
 )
 from ksched.runs.policies.names import DEFAULT
-from ksched.traces.analysis.traits import has_services, is_packing
-from ksched.traces.usage_windows import has_pod_usage
+from ksched.traces.analysis.traits import is_packing
 
 _OVERFULL = "some pods get no node"
 
@@ -82,15 +81,6 @@ def other_goals(request: Request, facts: Facts, question: Question) -> tuple[str
 def measures_a_saving(request: Request, asked: Asked) -> bool:
     """Return whether the nodes of a recorded cluster are in question, from the placement that it had."""
     return not asked.question.topic.is_about_times and all(map(starts_as_recorded, request.traces))
-
-
-def choose_risk_limits(request: Request) -> Iterator[Step]:
-    """Keep a policy from winning by what it risks."""
-    if "risk_limits" in request.keys or not request.is_timed:
-        return
-    has_risks = any(has_pod_usage(given.trace) or has_services(given.trace) for given in request.traces)
-    if has_risks or request.cluster_values("usage"):
-        yield Setting("risk_limits", {}, "a policy that risks much more than the baseline cannot win")
 
 
 def _with_goal(request: Request, question: Question) -> Question:

@@ -6,7 +6,7 @@ import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.risks import Harm
-from ksched.report.analysis.work import harmed_services
+from ksched.report.answer.building import harms_of
 from ksched.report.answer.service_sentences import harm_text
 from ksched.report.charts.intensity import power_over_time
 from ksched.report.data.occupancy import has_served_usage
@@ -58,7 +58,7 @@ def harms_section(comparison: Comparison, workload: str) -> Section | None:
     tables = []
     records = []
     for policy in comparison.policies[1:]:
-        harms = [harm for harm in harmed_services(comparison.work.get((policy, workload), {})) if harm.is_notable]
+        harms = [harm for harm in harms_of(comparison, policy, workload) if harm.is_notable]
         records += [{"policy": policy, **harm._asdict()} for harm in harms]
         if harms and policy in comparison.answer.policies:
             rows = [(harm.service, [_harm_cell(harm)]) for harm in harms[:_MAX_HARMS]]

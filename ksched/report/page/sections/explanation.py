@@ -14,7 +14,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.grid import joined
 from ksched.report.answer.columns import column_name, columns_of
 from ksched.report.answer.differences import between, bound_of, from_baseline, gap_closed
-from ksched.report.answer.leaders import gaps_beside, overtakers
+from ksched.report.answer.leaders import bar_of, overtakers
 from ksched.report.answer.record import MAX_NAMED_REGRESSIONS
 from ksched.report.answer.selection import costs_against
 from ksched.report.answer.sentences import costs_text
@@ -236,7 +236,7 @@ def best_variants(comparison: Comparison) -> Iterator[str]:
         if len(workloads) > 1:
             values = _values(comparison, policy, workloads[0])
             yield f"Over all {answer.workload_noun}s, the best variant of {family} has {values}."
-        elif not gaps_beside(comparison, policy, workloads[0], answer.column):
+        elif not bar_of(comparison, policy, workloads[0], answer.column):
             yield _chosen_variant(comparison, workloads[0], family, policy)
 
 
@@ -287,7 +287,7 @@ def _variant_means(comparison: Comparison, workload: str, family: str) -> dict[s
         if not axes.keys() & set(comparison.variants) or joined(axes, comparison.compared) != family:
             continue
         mean = comparison.mean(policy, workload, column.metric, column.part)
-        if not math.isnan(mean) and not gaps_beside(comparison, policy, workload, column):
+        if not math.isnan(mean) and not bar_of(comparison, policy, workload, column):
             means[policy] = mean
     return means
 

@@ -4,7 +4,7 @@ import pandas as pd
 import pytest
 
 import ksched
-from ksched.report.analysis.rules import DIFFERENT_MOVES, difference_in_rules, rules_of
+from ksched.report.analysis.rules import conflict_between, rules_of
 from ksched.report.data.results import RunTables
 
 pytestmark = pytest.mark.slow
@@ -93,10 +93,11 @@ def test_a_preempted_bare_pod_runs_again_under_an_autoscaler(monkeypatch, plain)
 
 
 @pytest.mark.parametrize(
-    ("on_preemption", "on_eviction", "note"),
-    [("resume", None, DIFFERENT_MOVES), ("restart", "resume", DIFFERENT_MOVES), (None, "resume", "")],
+    ("on_preemption", "on_eviction", "is_void"),
+    [("resume", None, True), ("restart", "resume", True), (None, "resume", False)],
 )
-def test_moves_that_were_charged_differently_are_noted(on_preemption, on_eviction, note):
+def test_moves_that_were_charged_differently_are_noted(on_preemption, on_eviction, is_void):
     results = [moved_by(actor, on_preemption, on_eviction) for actor in ("plan.move", "karpenter")]
     planned, evicted = (rules_of(RunTables(result.results.finished[0])) for result in results)
-    assert difference_in_rules(planned, evicted) == difference_in_rules(evicted, planned) == note
+    assert conflict_between(planned, evicted) == conflict_between(evicted, planned)
+    assert (conflict_between(planned, evicted) is not None) == is_void

@@ -7,7 +7,7 @@ from typer.testing import CliRunner
 import ksched
 from ksched.cli.app import app
 from ksched.errors import InputError
-from ksched.report.page.validity import warnings
+from ksched.report.answer.validity import warnings
 
 pytestmark = pytest.mark.slow
 ALL = {"share": 1}

@@ -6,7 +6,7 @@ import pytest
 import ksched
 from ksched.framework import BestOnlyNormalizer
 from ksched.report.analysis.rules import lacked_inputs
-from ksched.report.page.validity import warnings
+from ksched.report.answer.validity import warnings
 
 pytestmark = pytest.mark.slow
 NODES = pd.DataFrame({"name": ["a", "b", "c", "d"], "cpu": 8, "mem_gb": 8, "zone": ["east", "east", "mid", "west"]})

@@ -23,7 +23,6 @@ from ksched.report.analysis.preferences import preference_warnings
 from ksched.report.analysis.primary import chosen_metrics, skipped_code
 from ksched.report.analysis.reasons import Reason
 from ksched.report.answer import sentences
-from ksched.report.answer.building import cannot_separate
 from ksched.report.answer.record import Answer
 from ksched.report.data.results import Results, Run
 from ksched.report.data.windows import method_warnings
@@ -138,6 +137,12 @@ def _counted_since_release(comparison: Comparison, answer: Answer) -> Iterator[s
 
 def _has_signals(comparison: Comparison) -> bool:
     return bool(comparison.results.plan.get("traits", {}).get("signals"))
+
+
+def cannot_separate(comparison: Comparison, workload: str | None = None) -> bool:
+    """Test whether every compared figure (of a workload) is equal under all policies in every pair."""
+    rows = comparison.frame if workload is None else comparison.frame[comparison.frame["workload"] == workload]
+    return bool(len(rows)) and bool((rows["verdict"] == "equal").all())
 
 
 def _no_difference(comparison: Comparison) -> Iterator[str]:
