@@ -11,7 +11,10 @@ from urllib.request import url2pathname
 import pytest
 from typer.testing import CliRunner
 
+from ksched import evaluate
 from ksched.cli.app import app
+from ksched.report import metric, write_report
+from ksched.report.charts.names import with_safe_names
 
 playwright = pytest.importorskip("playwright.sync_api", reason="needs Playwright from the extra dev, and Chromium")
 pytestmark = [pytest.mark.slow, pytest.mark.needs("chromium")]
@@ -43,7 +46,7 @@ TOOLTIPS = """(figure) => {
     visit(figure.querySelector(".chart").chart.view.scenegraph().root);
     return rows;
 }"""
-UNITLESS = re.compile(r"Seed|.*(pods|[Nn]odes|[Ss]ervices|rank|load|Minimum|Maximum).*|In the tables|Value|.*CI.*")
+UNITLESS = re.compile(r"Seed|.*(pods|[Nn]odes|[Ss]ervices|rank|Load|Minimum|Maximum).*|In the tables|Value|.*CI.*")
 """The rows of tooltips that may hold a count, whose title is its unit."""
 
 
@@ -102,6 +105,11 @@ def visit(page, report, anchor=""):
     page.wait_for_function(ALL_DRAWN)
 
 
+def open_all(page):
+    page.eval_on_selector_all("details", "(folds) => folds.forEach((fold) => { fold.open = true; })")
+    page.wait_for_function(ALL_DRAWN)
+
+
 def overflowing(page):
     """List what is cut off by the window or by its figure. A table scrolls instead."""
     return page.evaluate("""() => [...document.querySelectorAll("main *:not(table, table *, pre *, svg *), text")]
@@ -135,8 +143,7 @@ def check_tooltips(figure):
 @pytest.mark.parametrize("name", REPORTS)
 def test_a_report_can_be_read_in_a_wide_and_in_a_narrow_window(page, reports, name):
     visit(page, reports[name])
-    page.eval_on_selector_all("details", "(folds) => folds.forEach((fold) => { fold.open = true; })")
-    page.wait_for_function(ALL_DRAWN)
+    open_all(page)
     check_links(page)
     assert page.locator(".table + .files a:first-child").count() == page.locator("main table").count()
     for figure in page.locator("figure:has(.chart)").all():
@@ -200,6 +207,47 @@ def test_the_gantt_chart_opens_on_the_studied_policy_and_works_by_keyboard(page,
         canvas.press(key)
         starts.append(page.eval_on_selector(".gantt", "(figure) => figure.chart.time.from"))
     assert starts[1] > starts[0]
+
+
+NAMES = ["constructor", "__proto__", "toString", "if"]
+
+
+def test_names_that_mean_something_in_javascript_stay_text(page, tmp_path):
+    """They name policies, users, nodes, jobs, an axis and a metric."""
+    jobs = [
+        {
+            "job": f"{NAMES[i % 4]}{i // 4 or ''}",
+            "user": NAMES[i % 3],
+            "submit": 5 * i,
+            "run": 60 + 7 * i,
+            "cpu": 1 + i % 3,
+        }
+        for i in range(30)
+    ]
+    nodes = [{"name": name, "cpu": 4, "mem_gb": 8} for name in ("constructor", "if", "b")]
+    policies = dict(zip(NAMES, [{}, "MostAllocated", "FirstFit", "sjf"], strict=True))
+    wait = metric("constructor", title="__proto__", unit="s")(lambda run: run.jobs["wait_s"].mean())
+    keys = {"axes": {"image": [1, 2]}, "edit": {"load": "${image}"}, "seed": [1], "defaults": "fixed"}
+    result = evaluate(policies, jobs, nodes=nodes, metrics=[wait], primary=["constructor"], **keys, jobs=1)
+    first = result.comparison.workloads[0]
+    write_report(result.directory, comparison=result.comparison, figures=False, details=[first], output=tmp_path)
+
+    visit(page, tmp_path)
+    open_all(page)
+    assert page.locator(".chart:not(:has(svg))").count() == 0
+    figures = ("sweep-image", "seeds", "nodes", "shares", "jct_cdf")
+    texts = {figure: page.locator(f"figure[id$={figure}] text").all_text_contents() for figure in figures}
+    for figure in figures:
+        assert set(NAMES) <= set(texts[figure]), figure
+    assert [text for text in texts["seeds"] if text in NAMES][:4] == NAMES
+    tooltips = page.locator("#sweep-image").evaluate(TOOLTIPS)
+    assert {(row["Policy"].strip(), row["Metric"].strip()) for row in tooltips} == {(n, "__proto__") for n in NAMES}
+    assert {row["Image"] for row in tooltips} == {"1", "2"}
+
+    page.locator(".gantt input").fill("constructor")
+    assert "1 under constructor" in page.locator(".gantt output").inner_text()
+    inherited = page.evaluate("Object.getOwnPropertyNames(Object.prototype)")
+    assert not set(inherited) & set(with_safe_names(inherited))
 
 
 def saved(page, control):

@@ -12,6 +12,7 @@ import pandas as pd
 
 from ksched.common.ownership import OutputFile
 from ksched.errors import InputError
+from ksched.report.charts.names import with_safe_names
 from ksched.report.charts.printing import COLUMN_WIDTH, render_for_print
 
 Spec = dict[str, Any]
@@ -48,13 +49,11 @@ class Figure:
 
     def svg(self, width: float | None = None) -> str:
         """Render a reproducible SVG on white: at screen size, or laid out for print at ``width`` inches."""
-        import vl_convert
-
         spec = _without_hover(self.spec)
         if width is not None:
-            return _stable_ids(render_for_print(spec, width, vl_convert.vegalite_to_svg))
+            return render_for_print(spec, width, _render)
         config = {**theme(dark=False, background="white"), "aria": False}
-        return _stable_ids(vl_convert.vegalite_to_svg({**spec, "config": config}))
+        return _render({**spec, "config": config})
 
     def save(self, path: Path | str, *, width: float = COLUMN_WIDTH) -> Path:
         """Write a ``.pdf``, ``.svg`` or ``.png`` file, ``width`` inches wide with text of at least 7 pt.
@@ -76,6 +75,12 @@ class Figure:
 
     def _repr_svg_(self) -> str:
         return self.svg()
+
+
+def _render(spec: Spec) -> str:
+    import vl_convert
+
+    return _stable_ids(vl_convert.vegalite_to_svg(with_safe_names(spec)))
 
 
 def _in_points(svg: str) -> str:

@@ -102,7 +102,8 @@ def tooltip(*rows: str | Quantity, **titles: str) -> list[Spec]:
         if isinstance(row, str):
             entries.append({"field": row, "title": capitalised(row)})
         else:
-            entries.append({"field": f"{row.field}_text", "title": row.name, "quantity": row})
+            # In lower case, a row called "title" or "image" would become the tooltip's heading or picture.
+            entries.append({"field": f"{row.field}_text", "title": capitalised(row.name), "quantity": row})
     return entries + [{"field": field, "title": title} for field, title in titles.items()]
 
 

@@ -25,6 +25,7 @@ from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import headline
 from ksched.report.answer.service_sentences import next_steps
 from ksched.report.cache import chart_library
+from ksched.report.charts.names import with_safe_names
 from ksched.report.charts.sweep import GUARDRAILS
 from ksched.report.data.results import Run
 from ksched.report.page.files import PageFiles, figure_anchor
@@ -150,7 +151,7 @@ def render(
         provenance=_provenance(comparison),
         tested=validity.tested_text(comparison),
         themes=_script_json({"light": charts.theme(dark=False), "dark": charts.theme(dark=True)}),
-        specs=_script_json(specs),
+        specs=_script_json(with_safe_names(specs)),
         bundle=_bundle(),
     )
 
