@@ -32,6 +32,13 @@ MOST = 200
 """The most policies to describe, since a sweep may have thousands."""
 MAX_NAMED = 4
 """The most plugins to name for one policy."""
+_SCORE_ARGUMENTS = (
+    "NodeResourcesFit.scoringStrategy",
+    "InterPodAffinity.hardPodAffinityWeight",
+    "InterPodAffinity.ignorePreferredTermsOfExistingPods",
+    "VolumeBinding.shape",
+)
+"""The arguments of kube-scheduler's filters that only their scores read."""
 
 
 def write_policy_ideas(results: Path | ResultDirectory, specs: Iterable[RunSpec] = ()) -> None:
@@ -76,7 +83,8 @@ def describe(runs: Mapping[str, Mapping[str, Any]], classes: Mapping[str, type])
     arguments = _differing({run_id: _arguments(facts) for run_id, facts in runs.items()})
     for run_id, profile in profiles.items():
         description = _line(profile, [name for name in extras[run_id] if name not in common], runs[run_id], classes)
-        found[run_id] = f"{description} With {', '.join(arguments[run_id])}." if arguments[run_id] else description
+        used = [f"{name} {value}" for name, value in arguments[run_id].items() if _has_effect(name, profile)]
+        found[run_id] = f"{description} With {', '.join(used[:MAX_NAMED])}." if used else description
     return found
 
 
@@ -106,16 +114,24 @@ def _arguments(facts: Mapping[str, Any]) -> dict[str, str]:
     return leaves
 
 
-def _differing(arguments: Mapping[str, Mapping[str, str]]) -> dict[str, list[str]]:
-    """Map each run to those of its arguments whose values differ from another run's, as text."""
+def _differing(arguments: Mapping[str, Mapping[str, str]]) -> dict[str, dict[str, str]]:
+    """Map each run to those of its arguments whose values differ from another run's."""
     values: dict[str, set[str]] = {}
     for leaves in arguments.values():
         for name, value in leaves.items():
             values.setdefault(name, set()).add(value)
     return {
-        run_id: [f"{name} {value}" for name, value in leaves.items() if len(values[name]) > 1][:MAX_NAMED]
+        run_id: {name: value for name, value in leaves.items() if len(values[name]) > 1}
         for run_id, leaves in arguments.items()
     }
+
+
+def _has_effect(argument: str, profile: Mapping[str, Any]) -> bool:
+    """Return whether a profile runs the plugin that reads an argument. A configuration lists those of all plugins."""
+    # PreScore only prepares a score, and stays enabled when that is removed.
+    points = ["score"] if argument.startswith(_SCORE_ARGUMENTS) else profile.keys() - {"preScore"}
+    running = _names({point: profile.get(point, {}) for point in points})
+    return any(argument.startswith(f"{plugin}.") for plugin in running)
 
 
 def _profile(facts: Mapping[str, Any]) -> Mapping[str, Any]:

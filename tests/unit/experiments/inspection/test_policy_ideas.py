@@ -61,3 +61,16 @@ def test_installed_plugins_are_found_and_lost_ones_are_named() -> None:
     found = describe({"a": facts({"BestFit": 1}), "b": facts({"GoneForGood": 1})}, {})
     idea = about(find("BestFit").cls).idea
     assert found["a"].removeprefix("BestFit: ")[1:20] == idea[1:20] and found["b"] == "GoneForGood."
+
+
+def test_a_policy_is_described_only_by_the_arguments_that_it_reads() -> None:
+    most = facts({"NodeResourcesFit": 1}, type="MostAllocated")
+    for entry in most["config"]["policy"]["profiles"][0]["pluginConfig"]:
+        if entry["name"] == "NodeResourcesBalancedAllocation":
+            entry["args"]["resources"] = []
+        elif entry["name"] == "NodeResourcesFit":
+            entry["args"]["ignoredResources"] = ["example.com/dongle"]
+    found = describe({"mine": facts({"Mine": 1}), "most": most}, {"Mine": Mine})
+    assert found["mine"] == "Mine: nodes with a blue door first. With NodeResourcesFit.ignoredResources []."
+    assert "type MostAllocated" in found["most"] and "dongle" in found["most"]
+    assert "BalancedAllocation" not in found["most"]
