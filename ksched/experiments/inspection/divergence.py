@@ -25,11 +25,16 @@ Up to their first different choice two runs of one workload are the same run, so
          "node": "n4",
          "policy":   {"feasible": true, "looked_at": true, "reason": "", "total": 640,
                       "scores": {"FreeMemory": {"raw": 31.0, "normalized": 31, "weight": 5, "points": 155}}},
-         "baseline": {"feasible": true, "looked_at": true, "reason": "", "total": 612, "scores": {...}}}]}]}
+         "baseline": {"feasible": true, "looked_at": true, "reason": "", "total": 612, "scores": {...}}}],
+       "after_tie": null}]}                    see below
 
 A raw score that is no finite number is null. ``total`` is null and ``scores`` is empty for a node that is not
 feasible; ``reason`` then says which filter rejected it and why. ``looked_at`` is false for a node that
 percentageOfNodesToScore left out of the search.
+
+If both policies give both chosen nodes equal totals, only the tie-break differs, which explains nothing. ``after_tie``
+then has the keys from "decision" to "rows" for the first decision that a filter or score causes; null if none follows
+soon. The runs have diverged by then, so it is a decision of the policy's run, which the baseline evaluates there.
 
 Runs with ``decisions: none`` are simulated again up to their first different binding, if that is early enough.
 """
@@ -60,9 +65,12 @@ from ksched.experiments.inspection.explain import RunExplainer
 from ksched.experiments.inspection.queries import LoopAnswers
 from ksched.experiments.inspection.recorded_choices import RecordedChoice, RecordedChoices, bindings, recall
 from ksched.experiments.inspection.reopen import RecordedRun, cells_of, check_known, read_table
+from ksched.experiments.inspection.session import session_of
 from ksched.experiments.inspection.specs import ReadStudy, read_study, spec_of
 from ksched.experiments.store import ResultStore, pretty_json
 from ksched.experiments.worker_process import prepare_for_runs
+from ksched.framework.configure.private_copy import own_copy
+from ksched.framework.explain.explanation import Explanation
 
 FILE = "divergence.json"
 VERSION = 1
@@ -70,6 +78,8 @@ MOST = 50
 """The most divergences that are computed, since a sweep may have hundreds of policies."""
 MAX_PODS, MAX_ATTEMPTS = 2_000, 200_000
 """Limits on the part of a run without decisions that is simulated again."""
+MAX_AFTER_TIE = 100
+"""The most decisions to examine after a tie, since each is evaluated twice."""
 
 
 @dataclass(frozen=True)
@@ -86,6 +96,17 @@ class Divergence:
     feasible: tuple[int, int]
     note: str
     rows: tuple[Row, ...]
+    after_tie: Divergence | None = None
+
+    @property
+    def is_tie(self) -> bool:
+        """Whether each policy gives the two chosen nodes the same total."""
+        chosen = [row for row in self.rows if row.node in (self.node, self.baseline_node)]
+        if len(chosen) < 2:
+            return False
+        # Each node was chosen by one policy, so equal totals are not those of rejected nodes.
+        first, second = chosen
+        return first.policy.total == second.policy.total and first.baseline.total == second.baseline.total
 
 
 @dataclass(frozen=True)
@@ -218,11 +239,51 @@ def _divergences(runs: list[RecordedRun], baseline: RecordedRun) -> list[Diverge
     with silenced(), closing(theirs.explainer):
         for number, run, mine in sorted(departures, key=itemgetter(0)):
             with closing(mine.explainer):
-                found[run] = _divergence(mine, theirs, number)
+                first = _divergence(mine, theirs, number)
+            if first.is_tie:
+                first = replace(first, after_tie=_after_tie(mine.run, theirs.run, number))
+            found[run] = first
     return list(found.values())
 
 
+def _after_tie(run: RecordedRun, baseline: RecordedRun, tie: int) -> Divergence | None:
+    """Follow a run from a tie to the first decision that the baseline's filters or scores would make differently."""
+    if run.spec is None or baseline.spec is None or baseline.spec.scheduler is None:
+        return None  # an input is missing, or its code may not run
+    # The tie is still worth reporting if the run cannot be followed.
+    with suppress(InputError), closing(session_of(run, run.spec)) as session:
+        with own_copy():
+            configuration = baseline.spec.scheduler.load_for_run()
+        session.run_to(decision=tie + 1)
+        while not session.over and session.position <= tie + MAX_AFTER_TIE:
+            mine = session.explain()
+            theirs = session.what_if(profile=configuration)
+            if mine.decision.node != theirs.decision.node:
+                found = _in_one_state(session.position, mine, theirs)
+                if not found.is_tie:
+                    return found
+            session.step()
+    return None
+
+
+def _in_one_state(number: int, mine: Explanation, theirs: Explanation) -> Divergence:
+    decision = mine.decision
+    return Divergence(
+        decision=number,
+        time_us=decision.time_ns // 1000,
+        pod=decision.pod.key,
+        attempt=decision.attempt,
+        node=decision.node,
+        baseline_node=theirs.decision.node,
+        nodes=len(mine.nodes),
+        feasible=(decision.feasible, theirs.decision.feasible),
+        note="",
+        rows=tuple(compared(mine, theirs)),
+    )
+
+
 class _Side(NamedTuple):
+    run: RecordedRun
     choices: RecordedChoices
     explainer: RunExplainer
 
@@ -234,11 +295,11 @@ def _side(run: RecordedRun, until_us: int, likely: list[tuple[str, int]], read: 
     answers = LoopAnswers(run, likely) if run.omits_decisions else None
     try:
         with silenced():
-            run = run if answers is None else recall(run, until_us, watch=answers.watch)
+            recalled = run if answers is None else recall(run, until_us, watch=answers.watch)
     except InputError:
         return None
-    choices = RecordedChoices.of(run)
-    return _Side(choices, RunExplainer(run, choices, answers_of_recall=answers))
+    choices = RecordedChoices.of(recalled)
+    return _Side(run, choices, RunExplainer(recalled, choices, answers_of_recall=answers))
 
 
 def _is_early(run: RecordedRun, time_us: int) -> bool:

@@ -436,10 +436,14 @@ def open_run(
         'cpu-0'
     """
     found = find_run(results, run, only=only, axes=axes, run_code=run_code)
-    spec = spec_of(found, experiment=experiment, data=data)
-    if found.omits_decisions:
-        return RunSession(spec, None, change_notes(found, spec), schedule_of=found)
-    return RunSession(spec, RecordedChoices.read(found.folder), change_notes(found, spec))
+    return session_of(found, spec_of(found, experiment=experiment, data=data))
+
+
+def session_of(run: RecordedRun, spec: RunSpec) -> RunSession:
+    """Start a stored run again from its inputs. The session checks that it takes the stored course."""
+    if run.omits_decisions:
+        return RunSession(spec, None, change_notes(run, spec), schedule_of=run)
+    return RunSession(spec, RecordedChoices.read(run.folder), change_notes(run, spec))
 
 
 def start_trace(

@@ -22,6 +22,7 @@ VERSION = 1
 _DELETE = "delete it; the next ksched run makes it again"
 _COLUMNS = [
     "policy", "baseline", "workload", "seed", "decision", "time_s", "pod", "attempt", "node", "baseline_node",
+    "tie_decision",
 ]  # fmt: skip
 _SCORE_COLUMNS = [
     "policy", "workload", "node", "judge", "plugin", "raw", "normalized", "weight", "points", "total", "reason",
@@ -30,41 +31,71 @@ _SCORE_COLUMNS = [
 
 @dataclass(frozen=True)
 class Divergence:
-    """One policy on one workload. ``entry`` is the file's; ``decision`` is its number, if it is known."""
+    """One policy on one workload. ``first`` is the file's entry, about the first decision that differs at all."""
 
     policy: str
     baseline: str
     workload: str
-    decision: int | None
-    entry: Mapping[str, Any]
+    first: Mapping[str, Any]
+
+    @property
+    def entry(self) -> Mapping[str, Any]:
+        """The decision that the report shows: after a tie, the first that a filter or score caused."""
+        return {**self.first, **(self.first.get("after_tie") or {})}
 
     @property
     def diverges(self) -> bool:
         """Whether the two runs differ."""
-        return self.decision is not None or self.entry.get("pod") is not None
+        return self.first["decision"] is not None or self.first.get("pod") is not None
 
     @property
     def sentence(self) -> str:
-        """A sentence that names the pod and its nodes."""
-        entry = self.entry
+        """Sentences that name the pod and its nodes."""
+        first = self.first
         if not self.diverges:
-            return f"{self.policy} never diverges from {self.baseline} (seed {entry['seed']})."
-        at = scale("s", entry["time_us"] / 1e6).value(entry["time_us"] / 1e6)
-        own, base = (f"to {node}" if node else "nowhere" for node in (entry["node"], entry["baseline_node"]))
-        if self.decision is None:
-            return (
-                f"The schedules of seed {entry['seed']} first differ at {at}: pod {entry['pod']} goes {own} under "
-                f"{self.policy} and {base} under {self.baseline}. {entry['note']}"
-            )
-        moment = f"Decision {self.decision:,} of seed {entry['seed']}, at {at}: pod {entry['pod']} goes {own} under"
-        if not entry["nodes"]:  # the two decisions cannot be compared node by node, and the note says why
-            return f"{moment} {self.policy}; {entry['note']}."
-        feasible = " and ".join(str(n) for n in dict.fromkeys(entry["feasible"]))
-        text = (
-            f"{moment} {self.policy} and {base} under {self.baseline}; {feasible} of {entry['nodes']:,} nodes were "
-            "feasible."
+            return f"{self.policy} never diverges from {self.baseline} (seed {first['seed']})."
+        both = f"{self._placement(first)} and {_target(first['baseline_node'])} under {self.baseline}"
+        if first["decision"] is None:
+            return f"The schedules of seed {first['seed']} first differ at {_time(first)}: {both}. {first['note']}"
+        moment = f"Decision {first['decision']:,} of seed {first['seed']}, at {_time(first)}"
+        if not first["nodes"]:  # the two decisions cannot be compared node by node, and the note says why
+            return f"{moment}: {self._placement(first)}; {first['note']}."
+        if len(self._tied_under(first)) < 2:
+            return f"{moment}: {both}; {self._candidates(first)} {first['note']}".rstrip()
+        tie = f"{moment}, is a tie: {both}, but each policy scores the two nodes equally."
+        caused = first.get("after_tie")
+        if caused is None:
+            return f"{tie} Only the tie-break differs."
+        return (
+            f"{tie} The first difference that a filter or score causes is decision {caused['decision']:,}, at "
+            f"{_time(caused)}: {self._placement(caused)}, where {self.baseline} would choose "
+            f"{caused['baseline_node'] or 'no node'}; {self._candidates(caused)}"
         )
-        return f"{text} {entry['note']}" if entry["note"] else text
+
+    def _placement(self, decision: Mapping[str, Any]) -> str:
+        return f"pod {decision['pod']} goes {_target(decision['node'])} under {self.policy}"
+
+    def _candidates(self, decision: Mapping[str, Any]) -> str:
+        feasible = " and ".join(map(str, dict.fromkeys(decision["feasible"])))
+        ties = "".join(f" Under {policy}, the two nodes tie." for policy in self._tied_under(decision))
+        return f"{feasible} of {decision['nodes']:,} nodes were feasible.{ties}"
+
+    def _tied_under(self, decision: Mapping[str, Any]) -> list[str]:
+        """List the policies that give both chosen nodes the same total."""
+        chosen = [row for row in decision["rows"] if row["node"] in (decision["node"], decision["baseline_node"])]
+        if len(chosen) < 2:
+            return []
+        sides = {"policy": self.policy, "baseline": self.baseline}
+        return [name for side, name in sides.items() if chosen[0][side]["total"] == chosen[1][side]["total"]]
+
+
+def _time(decision: Mapping[str, Any]) -> str:
+    seconds = decision["time_us"] / 1e6
+    return scale("s", seconds).value(seconds)
+
+
+def _target(node: str | None) -> str:
+    return f"to {node}" if node else "nowhere"
 
 
 def first_divergences(comparison: Comparison, entries: Sequence[Mapping[str, Any]] | None = None) -> list[Divergence]:
@@ -82,7 +113,7 @@ def first_divergences(comparison: Comparison, entries: Sequence[Mapping[str, Any
             policy, baseline = (_name(comparison, entry, side) for side in ("policy", "baseline"))
             workload = workloads.pop((policy, entry["run"]), None) if baseline == comparison.baseline else None
             if workload is not None and policy != baseline:
-                found.append(Divergence(policy, baseline, workload, entry["decision"], entry))
+                found.append(Divergence(policy, baseline, workload, entry))
     except (KeyError, TypeError, AttributeError) as error:
         raise InputError(
             f"an entry of this file is not as expected: {error!r}", where=str(path), hint=_DELETE
@@ -114,14 +145,15 @@ def divergence_table(found: Sequence[Divergence]) -> pd.DataFrame:
             "baseline": one.baseline,
             "workload": one.workload,
             "seed": str(one.entry["seed"]),
-            "decision": one.decision,
+            "decision": one.entry["decision"],
             "time_s": one.entry["time_us"] / 1e6 if one.diverges else None,
             **{name: one.entry.get(name) for name in ("pod", "attempt", "node", "baseline_node")},
+            "tie_decision": one.first["decision"] if one.first.get("after_tie") else None,
         }
         for one in found
     ]
     frame = pd.DataFrame(rows, columns=_COLUMNS)
-    return frame.astype({"decision": "Int64", "time_s": "Float64", "attempt": "Int64"})
+    return frame.astype({"decision": "Int64", "time_s": "Float64", "attempt": "Int64", "tie_decision": "Int64"})
 
 
 def scores_table(found: Sequence[Divergence]) -> pd.DataFrame:

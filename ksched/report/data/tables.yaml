@@ -365,8 +365,8 @@ report:
       n: [integer, "Seeds, windows, periods or draws in which the metric is defined.", runs]
       mean: [number, "Mean over the replicates; for a trace that is also measured as a whole, that value.", of the metric]
       sd: [number, "Standard deviation over the replicates; null if `n` is 1.", of the metric]
-      min: [number, "The smallest of the values in `mean`.", of the metric]
-      max: [number, "The largest of the values in `mean`.", of the metric]
+      min: [number, "The smallest of the values in `mean`; for a trace that is measured as a whole, see `replicate_min`.", of the metric]
+      max: [number, "The largest of the values in `mean`; for a trace that is measured as a whole, see `replicate_max`.", of the metric]
       replicate_n: [integer, "The number of seeds, windows, periods or draws, as `n`.", runs]
       replicate_mean: [number, "Mean over the replicates.", of the metric]
       replicate_sd: [number, "Standard deviation over the replicates.", of the metric]
@@ -445,7 +445,7 @@ report:
       share: [number, "The owner's dominant share of the cluster, mean over the span.", "%"]
 
   divergence:
-    row: "One row per policy and workload: its first decision that differs from the baseline's."
+    row: "One row per policy and workload: its first decision that differs from the baseline's, other than by a tie."
     columns:
       policy: [string, "The values of the compared axes."]
       baseline: [string, "The baseline."]
@@ -457,6 +457,8 @@ report:
       attempt: [integer, "Scheduling attempt of this pod, from 1."]
       node: [string, "The policy's choice; null: none."]
       baseline_node: [string, "The baseline's choice; null: none."]
+      tie_decision: [integer, "The `seq` of an earlier tie that made the runs diverge; null: none. After one, `baseline_node`
+        is what the baseline would choose in the policy's run."]
 
   divergence_scores:
     row: "One row per node, evaluating policy and plugin at that decision."

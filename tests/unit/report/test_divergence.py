@@ -12,7 +12,7 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.report import Comparison, open_results
-from ksched.report.analysis.divergence import divergence_table, first_divergences, scores_table
+from ksched.report.analysis.divergence import Divergence, divergence_table, first_divergences, scores_table
 from ksched.report.page import html
 from tests.unit.messages import Mentions
 
@@ -60,6 +60,29 @@ def test_each_departure_is_a_sentence(comparison: Comparison) -> None:
         "17", "seed 42", "3.00 s", "default/w3-0", "n-4", "best-fit", "nowhere", "default", "12", "11", "20", "A note"
     )
     assert told["default-again"] == Mentions("default-again", "never", "default", "42")
+
+
+def between_two_nodes(own: tuple[int, int], base: tuple[int, int], decision: int) -> dict[str, Any]:
+    """The policy chooses a and the baseline b, with these totals for the two."""
+    rows = [
+        {"node": node, "policy": judgement(mine, Fit=mine), "baseline": judgement(theirs, Fit=theirs)}
+        for node, mine, theirs in zip("ab", own, base, strict=True)
+    ]
+    return entry("mine", "run", decision) | {"node": "a", "baseline_node": "b", "note": "", "rows": rows}
+
+
+def test_a_tie_is_called_a_tie_and_the_tables_show_the_decision_that_a_score_caused() -> None:
+    tie = between_two_nodes((100, 100), (463, 463), 0)
+    assert Divergence("mine", "default", "demo", tie).sentence == Mentions("is a tie", "Only the tie-break differs")
+
+    caused = between_two_nodes((100, 0), (463, 463), 3)
+    assert "is a tie" not in Divergence("mine", "default", "demo", caused).sentence
+    found = Divergence("mine", "default", "demo", tie | {"after_tie": caused})
+    assert found.sentence == Mentions(
+        "is a tie", "decision 3", "default would choose b", "Under default, the two nodes tie"
+    )
+    assert divergence_table([found]).loc[0, ["decision", "tie_decision"]].tolist() == [3, 0]
+    assert scores_table([found]).query("judge == 'mine'")["total"].tolist() == [100, 0]
 
 
 def test_the_tables_hold_both_judgements(comparison: Comparison) -> None:

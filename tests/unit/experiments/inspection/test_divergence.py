@@ -9,6 +9,7 @@ from pathlib import Path
 import pyarrow.parquet as pq
 import pytest
 
+import ksched
 from ksched.errors import InputError
 from ksched.experiments.inspection import divergence
 from ksched.experiments.inspection.divergence import divergences
@@ -152,3 +153,38 @@ def test_runs_whose_clusters_have_other_nodes_are_judged_by_what_each_has(tmp_pa
     assert found["node"].startswith("other") and found["baseline_node"].startswith("n")
     absent = [row["baseline"] for row in found["rows"] if row["node"].startswith("other")]
     assert {judged["reason"] for judged in absent} == {"not in this cluster"}
+
+
+SCORES = """
+class Left:
+    name = "Left"
+
+    def score(self, cycle, pod, nodes):
+        return 100 * (nodes.rows < 1) if pod.key.startswith("default/late") else 100 * (nodes.rows < 39)
+
+class Right:
+    name = "Right"
+
+    def score(self, cycle, pod, nodes):
+        return 100 * (nodes.rows > 38) if pod.key.startswith("default/late") else 100 * (nodes.rows > 0)
+"""
+
+
+@pytest.mark.parametrize("decisions", ["none", "counted"])
+@pytest.mark.parametrize("last", ["late", "last"])
+def test_after_a_tie_comes_the_first_decision_that_a_score_causes(decisions: str, last: str, tmp_path: Path) -> None:
+    """Both policies tie 38 of 40 nodes, and disagree only about a pod called late."""
+    (tmp_path / "scores.py").write_text(SCORES)
+    jobs = [{"job": name, "submit": i, "run": 99, "cpu": 1, "mem_gb": 1} for i, name in enumerate([*"abcde", last])]
+    nodes = [{"name": f"n{i:02d}", "cpu": 8, "mem_gb": 8} for i in range(40)]
+    policies = {name: {"score": {f"{tmp_path}/scores.py:{name}": 1}} for name in ("Left", "Right")}
+    keys = {"seed": [1], "replay": {"decisions": decisions}, "defaults": "fixed", "jobs": 1, "progress": False}
+    (first,) = divergences(ksched.evaluate(policies, jobs, nodes=nodes, **keys).directory)
+    assert first["decision"] < 5 and first["node"] != first["baseline_node"]
+    caused = first["after_tie"]
+    if last == "last":
+        assert caused is None
+        return
+    assert (caused["decision"], caused["time_us"], caused["node"], caused["baseline_node"]) == (5, 5e6, "n39", "n00")
+    totals = [(row["policy"]["total"], row["baseline"]["total"]) for row in caused["rows"][:2]]
+    assert totals == [(100, 0), (0, 100)]
