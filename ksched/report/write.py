@@ -23,7 +23,7 @@ from ksched.report.export.load_curves import to_csv
 from ksched.report.export.published import Published
 from ksched.report.metrics.registry import Function, Metric
 from ksched.report.own_report import PAGE, own_report
-from ksched.report.page.files import PageFiles, figure_anchor
+from ksched.report.page.files import MAIN_TABLE, PageFiles, figure_anchor
 from ksched.report.page.sections import all_sections
 from ksched.report.page.tables import Section
 
@@ -43,9 +43,10 @@ def write_report(
 ) -> Path:
     """Write the folder ``report`` of a result directory, reproducibly.
 
-    It holds ``index.html``, ``statistics.html``, ``tables/*.parquet`` and ``.csv``, ``tables/main.tex``, and
-    ``figures/*.svg`` and ``.pdf``. CSV text that a spreadsheet would evaluate is escaped with an apostrophe.
-    Files that you added there stay, and those that you edited move to the subfolder ``earlier``.
+    It holds ``index.html``, ``statistics.html``, ``tables/*.parquet`` and ``.csv``, ``tables/main.tex``,
+    ``page-tables/*.csv`` and ``.tex``, and ``figures/*.svg`` and ``.pdf``. CSV text that a spreadsheet would evaluate
+    is escaped with an apostrophe. Files that you added there stay, and those that you edited move to the subfolder
+    ``earlier``.
 
     Args:
         directory: The result directory.
@@ -81,9 +82,8 @@ def write_report(
     if published is not None:
         tables["published"] = published.agreement
     shown = {workload: parts[workload] for workload in detailed}
-    files = _page_files(comparison, divergences, shown, published, figure_width if figures else None)
+    files = _page_files(comparison, divergences, shown, published, figure_width, figures)
     files |= _table_files(tables)
-    files["tables/main.tex"] = main_table(comparison).encode()
     for section in chain(*parts.values()):
         files |= {name: text.encode() for name, text in section.files.items()}
     folder = Path(output or directory / "report")
@@ -146,7 +146,8 @@ def _page_files(
     divergences: Sequence[Divergence],
     parts: Mapping[str, Sequence[Section]],
     published: Published | None,
-    figure_width: float | None,
+    figure_width: float,
+    with_figure_files: bool,
 ) -> dict[str, bytes]:
     """Render the pages and the figure files. ``parts`` has the sections of the workloads that are shown in detail."""
     from ksched.report import charts
@@ -156,19 +157,12 @@ def _page_files(
     if published is not None:
         for workload in parts:
             drawn[workload] += charts.published_curves(comparison, published, workload)
-    linked = PageFiles(has_figures=figure_width is not None)
-    files = {
-        PAGE: html.render(comparison, drawn, divergences, parts, linked).encode(),
-        "statistics.html": html.render_statistics(comparison).encode(),
-    }
-    files |= {path: to_csv(frame).encode() for path, frame in linked.copied_tables.items()}
-    if figure_width is None:
-        return files
-    for workload in ("", *comparison.workloads):
-        of_sections = [figure for part in parts.get(workload, ()) for figure in part.figures]
-        for figure in (*drawn.get(workload, ()), *of_sections):
-            svg = figure.svg(figure_width)
-            pdf_path, svg_path = linked.of_figure(figure_anchor(comparison, workload, figure))
-            files[svg_path] = svg.encode()
-            files[pdf_path] = charts.pdf(svg)
-    return files
+    linked = PageFiles(comparison, figure_width)
+    linked.contents[MAIN_TABLE] = main_table(comparison).encode()
+    if with_figure_files:
+        for workload, figures in drawn.items():
+            for figure in chain(figures, *(part.figures for part in parts.get(workload, ()))):
+                linked.add_figure(figure_anchor(comparison, workload, figure), figure)
+    # Rendering adds the files of the page's tables.
+    page = html.render(comparison, drawn, divergences, parts, linked)
+    return {PAGE: page.encode(), "statistics.html": html.render_statistics(comparison).encode(), **linked.contents}

@@ -1,5 +1,7 @@
 """Reports work as files in Chromium: links, downloads by keyboard, tooltips, the Gantt chart and narrow windows."""
 
+import csv
+import io
 import re
 import shutil
 import struct
@@ -13,8 +15,13 @@ from typer.testing import CliRunner
 
 from ksched import evaluate
 from ksched.cli.app import app
-from ksched.report import metric, write_report
+from ksched.report import metric, open_results, plot, write_report
+from ksched.report.analysis.comparison import compare_for_report
+from ksched.report.charts.by_policy import over_workloads
 from ksched.report.charts.names import with_safe_names
+from ksched.report.export.latex import escape
+from ksched.report.export.load_curves import original
+from tests.unit.report.invented import invented
 
 playwright = pytest.importorskip("playwright.sync_api", reason="needs Playwright from the extra dev, and Chromium")
 pytestmark = [pytest.mark.slow, pytest.mark.needs("chromium")]
@@ -173,6 +180,8 @@ def test_the_contents_open_the_first_divergence_whose_pod_the_gantt_chart_finds(
     sentence = page.locator("#section-first-divergence > p").first
     playwright.expect(sentence).to_be_in_viewport(timeout=60_000)
     pod, node = re.search(r"pod (\S+) goes to (\S+) under ssd_first", sentence.inner_text()).groups()
+    totals = page.locator("#section-first-divergence table").first.locator("tbody td:last-child").all_inner_texts()
+    assert int(totals[0].split()[0]) > int(totals[1].split()[0]), "the plugin prefers its node to the baseline's"
 
     page.get_by_role("link", name="Gantt chart").press("Enter")
     search = page.locator(".gantt input")
@@ -185,6 +194,12 @@ def test_the_contents_open_the_first_divergence_whose_pod_the_gantt_chart_finds(
     )
     search.fill("J01")  # j010 to j019
     assert "10 under default, 10 under ssd_first" in output.inner_text()
+    visited = []
+    for _ in range(21):
+        search.press("Enter")
+        visited.append(re.match(r"\S+ of (\S+) on \S+ under (\S+):", output.inner_text()).groups())
+    assert set(visited) == {(f"j01{digit}", policy) for digit in range(10) for policy in ("default", "ssd_first")}
+    assert visited[20] == visited[0]
     search.fill("nothing")
     assert output.inner_text().startswith("No pod")
 
@@ -276,15 +291,134 @@ def test_the_keyboard_saves_images_for_white_paper_from_a_dark_page(page, report
         assert (name, png[1:4], first_pixel(png)) == (f"{stem}.png", b"PNG", (255, 255, 255, 255))
 
 
-def test_the_keyboard_reaches_the_exported_files(page, reports):
+def test_each_kind_of_file_is_downloaded_and_the_page_stays(page, reports):
     report = reports["plugin"]
     visit(page, report)
-    link = page.get_by_role("link", name="summary.csv").first
-    assert saved(page, link) == ("summary.csv", (report / "tables/summary.csv").read_bytes())
-    assert page.get_by_role("link", name="main.tex").is_visible()
-    # A browser opens a local file that it can show.
-    page.get_by_role("link", name="change.svg").press("Enter")
-    page.wait_for_url("**/figures/change.svg")
+    for path in ("tables/per_run.csv", "tables/main.tex", "figures/change.svg", "figures/change.pdf"):
+        link = page.locator(f'a[href="{path}"]')
+        assert saved(page, link) == (Path(path).name, (report / path).read_bytes())
+        assert page.url.endswith("index.html")
+
+
+TABLES = """(tables) => tables.map((table) => ({
+    rows: [...table.tBodies[0].rows].map((row) => [...row.cells].flatMap(
+        (cell) => [...cell.childNodes].some((part) => part.tagName === "SMALL")
+            ? [cell.textContent.slice(0, -cell.lastChild.textContent.length), cell.lastChild.textContent]
+            : [cell.textContent])),
+    hints: [...table.tBodies[0].rows].map(
+        (row) => [...row.querySelectorAll("td[title*=' p: ']")].map((cell) => cell.title)),
+    links: [...table.parentNode.nextElementSibling.querySelectorAll("a")].map((link) => link.getAttribute("href")),
+}))"""
+
+
+def squeezed(text):
+    return re.sub(r"[\s`]", "", text)
+
+
+def without_layout(latex):
+    """Drop the braces, spaces and line breaks that wrap a cell."""
+    return re.sub(r"\\(begin|end)\{tabular\}(\[.\]\{@\{\}.@\{\}\})?|\\\\|[{}~\s]", "", latex)
+
+
+@pytest.mark.parametrize("name", REPORTS)
+def test_the_links_of_each_table_hold_that_table(page, reports, name):
+    visit(page, reports[name])
+    tables = page.eval_on_selector_all("main table", TABLES)
+    links = [link for table in tables for link in table["links"]]
+    assert len(set(links)) == 2 * len(tables)
+    assert any(tables[0]["hints"]) == (name in ("quickstart", "plugin")), "the grid has too few draws for a test"
+    for table in tables:
+        as_csv, as_latex = ((reports[name] / link).read_text("utf-8") for link in table["links"])
+        _, *rows = csv.reader(io.StringIO(as_csv))
+        latex = without_layout(as_latex)
+        for shown, hints, row in zip(table["rows"], table["hints"], rows, strict=True):
+            stored = squeezed("|".join(map(original, row)))
+            for text in set(shown) - {"as above"}:
+                assert squeezed(text) in stored, table["links"]
+                assert without_layout(escape(text)) in latex.replace(r"\textasciigrave", ""), table["links"]
+            for result in re.findall(r"(?:CI| p): ([^;]+)", "; ".join(hints)):
+                assert result in map(original, row), table["links"]
+    link = page.locator(f'a[href="{links[1]}"]')
+    assert saved(page, link)[1] == (reports[name] / links[1]).read_bytes()
+
+
+def test_a_grid_shows_its_p_values_without_a_mouse(page, reports):
+    visit(page, reports["grid"], "#section-tests")
+    assert page.locator("#section-tests").get_by_role("columnheader", name="p (Holm)").is_visible()
+    assert page.locator("#section-tests tbody th").count() == 4
+
+
+MARKERS = """(svg) => {
+    const middle = (part) => { const box = part.getBoundingClientRect(); return box.top + box.height / 2; };
+    const labels = [...svg.querySelectorAll(".role-axis-label text")].filter((one) => /^pol/.test(one.textContent));
+    return [...svg.querySelectorAll(".mark-symbol.role-mark path")].map((marker) => {
+        const gaps = labels.map((label) => Math.abs(middle(label) - middle(marker)));
+        return [labels[gaps.indexOf(Math.min(...gaps))].textContent, Math.min(...gaps)];
+    });
+}"""
+
+
+@pytest.mark.parametrize("inches", [3.33, 7])
+def test_exported_markers_lie_on_their_rows_whatever_the_titles(page, inches):
+    policies = [f"policy{number}" for number in range(5)]
+    titles = ["a", "a title that takes several lines in a narrow panel"] + [f"b{n}" + " word" * n for n in range(7)]
+    waits = {policy: {"job_wait_mean": [10.0 + row, 20.0 + row]} for row, policy in enumerate(policies)}
+    (figure,) = over_workloads(invented(dict.fromkeys(titles, waits)))
+    page.set_content(figure.svg(inches))
+    nearest = page.eval_on_selector("svg", MARKERS)
+    assert [label for label, _ in nearest] == policies[1:] * len(titles)
+    assert max(gap for _, gap in nearest) < 2
+
+
+def paper_size(svg):
+    """Return the width and the height in points, and the size of the smallest text."""
+    width, height, units = map(
+        float, re.search(r'width="([\d.]+)pt" height="([\d.]+)pt" viewBox="0 0 ([\d.]+)', svg).groups()
+    )
+    return width, height, min(map(float, re.findall(r'font-size="([\d.]+)px"', svg))) * width / units
+
+
+@pytest.mark.parametrize(("name", "figures"), [("quickstart", ["change", "seeds", "nodes"]), ("grid", ["matrix"])])
+def test_without_figure_files_the_page_saves_the_figure_for_a_paper(page, reports, name, figures):
+    visit(page, reports[name])
+    open_all(page)
+    assert page.get_by_text("writes the figures as PDF").is_visible()
+    comparison = compare_for_report(open_results(reports[name].parent))
+    for figure in figures:
+        svg = saved(page, page.locator(f"#{figure}").get_by_role("button", name="Save SVG"))[1].decode()
+        of_file = plot(comparison, figure).svg(3.33)
+        width, height, font_size = paper_size(svg)
+        assert width == pytest.approx(72 * 3.33, abs=0.01) and font_size >= 7
+        assert height == pytest.approx(paper_size(of_file)[1], rel=0.05)
+        assert re.findall(r">([A-Za-z][^<]*)<", svg) == re.findall(r">([A-Za-z][^<]*)<", of_file)
+
+
+IS_IN_VIEW = """(cell) => {
+    const box = cell.getBoundingClientRect();
+    return [box.left + 4, box.right - 4].every((x) => cell.contains(document.elementFromPoint(x, box.top + 4)));
+}"""
+
+
+@pytest.mark.parametrize("width", [320, 375])
+@pytest.mark.parametrize(("name", "policy"), [("quickstart", "best-fit"), ("plugin", "ssd_first")])
+def test_a_narrow_table_shows_its_row_names_and_the_policy_under_study(page, reports, name, policy, width):
+    page.set_viewport_size({"width": width, "height": 1600})
+    visit(page, reports[name])
+    table = page.locator(".summary .table")
+    column = table.locator("thead th").all_inner_texts().index(policy)
+    cells = table.locator("tbody tr").first.locator("th, td")
+    assert all(cells.nth(position).evaluate(IS_IN_VIEW) for position in (0, 1, column))
+    table.evaluate("(table) => { table.scrollLeft = table.scrollWidth; }")
+    assert cells.first.evaluate(IS_IN_VIEW) and cells.last.evaluate(IS_IN_VIEW)
+
+
+def test_the_numbers_of_a_heat_map_do_not_overlap_in_a_narrow_window(page, reports):
+    page.set_viewport_size({"width": 260, "height": 800})
+    visit(page, reports["grid"], "#matrix")
+    page.locator("#matrix svg").wait_for()
+    texts = page.locator("#matrix .mark-text.role-mark text").all()
+    cell = page.locator("#matrix .mark-rect.role-mark path").first
+    assert max(text.bounding_box()["width"] for text in texts) < cell.bounding_box()["width"]
 
 
 @pytest.mark.parametrize(

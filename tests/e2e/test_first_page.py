@@ -14,6 +14,9 @@ from ksched.errors import InputError
 from ksched.report.charts.figure import Figure
 from ksched.report.charts.spec import category, chart, mark
 from ksched.report.export.latex import main_table
+from ksched.report.page import html
+from ksched.report.page.files import PageFiles
+from ksched.report.page.sections import all_sections
 from ksched.report.page.sections.explanation import cause
 
 pytestmark = pytest.mark.slow
@@ -214,7 +217,6 @@ def test_the_paper_gets_one_table_with_a_neutral_caption_and_intervals(study):
     comments, _, table = text.partition(r"\begin{table*}")
     assert r"\begin{table" not in table and "imported" not in text
     assert re.search(r"^% .*imbalance", comments, re.MULTILINE)
-    assert "There is no space" not in comments
     (caption,) = re.findall(r"\\caption.*", table)
     assert "CPU load imbalance by policy" in caption and "6 seeds" in caption
     assert "30 jobs (30 pods) on 4 nodes" in caption or "3 settings" in caption
@@ -230,8 +232,11 @@ def test_the_paper_gets_one_table_with_a_neutral_caption_and_intervals(study):
 @pytest.mark.release(sampled_by="test_the_paper_gets_one_table_with_a_neutral_caption_and_intervals")
 @pytest.mark.parametrize("layout", ["10pt", "11pt", "12pt", "twocolumn"])
 def test_the_table_compiles_and_fits_the_page(study, layout, tmp_path):
+    files = PageFiles(study)
+    html.render(study, {}, sections=all_sections(study), files=files)
+    of_page = "".join(text.decode() for path, text in files.contents.items() if path.endswith(".tex"))
     preamble = rf"\documentclass[{layout}]{{article}}\usepackage{{booktabs}}"
-    document = f"{preamble}\\begin{{document}}\n{main_table(study)}\\end{{document}}"
+    document = f"{preamble}\\begin{{document}}\n{main_table(study)}{of_page}\\end{{document}}"
     (tmp_path / "a.tex").write_text(document, encoding="utf-8")
     done = subprocess.run(["pdflatex", "-halt-on-error", "-draftmode", "a.tex"], cwd=tmp_path, capture_output=True)
     assert done.returncode == 0 and not re.search(b"Overfull|too large", done.stdout), done.stdout[-1000:]

@@ -60,8 +60,8 @@ def test_equal_sizes_are_the_replicates_of_a_point():
     small, large = drawn.query("line == 'BestFit' and panel == 'count 1'")[["x", "lo", "y", "hi"]].to_numpy()
     waits = [100, 110, 150]
     low, high = stats.t.interval(0.95, 2, loc=120, scale=stats.sem(waits))
-    assert small == pytest.approx([3, low / 60, 2, high / 60], rel=1e-3)
-    assert large == pytest.approx([5, 200 / 60, 200 / 60, 200 / 60], rel=1e-3)
+    assert small == pytest.approx([3, low, 120, high], rel=1e-3)
+    assert large == pytest.approx([5, 200, 200, 200], rel=1e-3)
 
     # On two nodes, only the third job waits.
     two_nodes = points(result.plot("sweep-count")).query("line == 'default' and panel == 'jobs 3' and x == 2")

@@ -46,7 +46,7 @@ def interference_p99(run: RunTables) -> float:
     title="Run time over that of the trace",
     unit="times",
     better="lower",
-    term="actual over nominal run time",
+    term="run time over that of the trace",
     needs=(_NEED,),
 )
 def run_time_factor(run: RunTables) -> float:

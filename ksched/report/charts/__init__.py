@@ -46,14 +46,13 @@ def workload_figures(comparison: Comparison, workload: str) -> list[Figure]:
     if len(comparison.policies) > 1:
         figures = [*by_policy.change(comparison, workload), *trade_off(comparison, workload), *figures]
         figures += by_policy.over_metrics(comparison, workload)
-    timed = any(r.pending_time_meaningful for runs in comparison.runs[workload].values() for r in runs)
     lines = series.progress(comparison, workload)
     faults = curves.collect_marks(comparison, workload)
     pending = series.queue_length(comparison, workload)
     figures += curves.time_figures(comparison, workload, pending, "queue_length", "Queue length over time")
     for measure in series.MEASURES:
         if len(lines) and lines[measure].max() > 0:
-            figures.append(curves.progress(comparison, lines, measure, timed, faults))
+            figures.append(curves.progress(comparison, workload, lines, measure, faults))
     if "nodes_in_use" in comparison.question.topic.figures:
         figures += answers.in_use(comparison, workload)
     figures += answers.node_count(comparison, workload)

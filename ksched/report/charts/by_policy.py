@@ -18,6 +18,7 @@ from ksched.report.charts.figure import NEUTRAL, VERDICT_COLOURS, Figure, Spec
 from ksched.report.charts.spec import (
     Quantity,
     category,
+    change_name,
     chart,
     interval_name,
     mapped,
@@ -37,10 +38,12 @@ from ksched.report.page.tables import metric_cell
 _SHAPES = {
     "better": "triangle-up",
     "worse": "triangle-down",
-    "higher": "square",
-    "lower": "square",
+    "higher": "triangle-right",
+    "lower": "triangle-left",
+    "undecided": "circle",
+    "untested": "M-.3,-1.2H.3V1.2H-.3Z",  # an upright bar
     "exploratory": "diamond",
-    "equal": "triangle-right",
+    "equal": "square",
     "incomparable": "cross",
     "trade-off": "cross",
 }
@@ -73,12 +76,12 @@ def change(comparison: Comparison, workload: str) -> list[Figure]:
     return _forest(comparison, panels, "change", f"Change from {comparison.baseline}", has_dots=True)
 
 
-def _dots(comparison: Comparison, row: Mapping[Any, Any]) -> list[float]:
-    """Return the change in each replicate of a row, in percent or else in the metric's unit."""
+def _dots(comparison: Comparison, row: Mapping[Any, Any], value: Quantity) -> list[float]:
+    """Return the change in each replicate of a row, in percent or else in the unit of its ``value``."""
     pairs = comparison.paired_values(row["policy"], row["workload"], row["metric"], row["part"]).dropna()
     differences = pairs["value"] - pairs["baseline"]
     if not change_on_shared_scale(comparison, row).is_relative:
-        return list(differences)
+        return list(differences / value.factor)
     changes, is_log_ratio = changes_of(comparison.metrics[row["metric"]], pairs)
     if is_log_ratio:
         return list(100 * np.expm1(changes))
@@ -86,22 +89,29 @@ def _dots(comparison: Comparison, row: Mapping[Any, Any]) -> list[float]:
     return list(percent[np.isfinite(percent)])
 
 
-def _change_point(comparison: Comparison, row: Mapping[Any, Any], column: MetricColumn, panel: str) -> dict[str, Any]:
+def _change_point(comparison: Comparison, row: Mapping[Any, Any], value: Quantity, panel: str) -> dict[str, Any]:
     """Describe the change that the tables show for a row, and the interval of its test."""
     tested = change_on_shared_scale(comparison, row)
+    column = MetricColumn(row["metric"], row["part"], value.name)
     cell = metric_cell(comparison, row["policy"], row["workload"], column)
-    size = row["relative" if tested.is_relative else "diff"]
-    unit = "pp" if row["unit"] == "%" else row["unit"]
+    if tested.is_relative:
+        size = row["relative"]
+        factor = 1.0
+        unit = "%"
+    else:
+        size = row["diff"]
+        factor = value.factor
+        unit = "pp" if row["unit"] == "%" else value.axis_unit or row["unit"]
     return {
         "policy": row["policy"],
-        "panel": with_unit(panel, "%" if tested.is_relative else unit),
+        "panel": with_unit(panel, unit),
         "metric": column.title,
         "verdict": row["verdict"],
         "result": _RESULTS[row["verdict"]],
-        "diff": size,
+        "diff": size / factor,
         # Without an interval the rule shrinks to the point, so that every panel has an extent.
-        "lo": tested.low if cell.interval else size,
-        "hi": tested.high if cell.interval else size,
+        "lo": (tested.low if cell.interval else size) / factor,
+        "hi": (tested.high if cell.interval else size) / factor,
         "change": cell.small,
         "interval": cell.interval or "none",
     }
@@ -123,11 +133,12 @@ def _forest(
         rows = [row for row in found if row]
         if all(row["verdict"] == "equal" for row in rows):
             continue
+        value = metric_quantity(comparison, column, "diff")
         for row in rows:
-            points.append(_change_point(comparison, row, column, panel))
+            points.append(_change_point(comparison, row, value, panel))
             if has_dots:
                 place = {"policy": row["policy"], "panel": points[-1]["panel"]}
-                dots += [place | {"dot": dot} for dot in _dots(comparison, row)]
+                dots += [place | {"dot": dot} for dot in _dots(comparison, row, value)]
     if not points:
         return []
 
@@ -147,7 +158,9 @@ def _forest(
         mark("rule", line, where="datum.verdict", x=x | {"field": "lo"}, x2={"field": "hi"}, y=y),
         mark("point", marker, where="datum.verdict", x=x, y=y, color=colour, shape=shape, tooltip=details),
     ]
-    notes = ["Marker: the change in the tables."]
+    first, *others = {column for _, column in panels.values()}
+    subject = f"change from {comparison.baseline}" if others else change_name(comparison, first)
+    notes = [f"Marker: the {subject}."]
     if (frame["interval"] != "none").any():
         notes.append(f"Line: {interval}, unadjusted.")
     row_height = 22
@@ -177,7 +190,9 @@ def rank_plot(comparison: Comparison) -> list[Figure]:
         for rank in found.ranks
     ]
     shade = mapped("standing", {"not significantly worse": _AHEAD, "significantly worse": NEUTRAL}, "circle")
-    x = number("rank", "Mean rank (1 is best)", scale={"zero": False, "padding": 8})
+    x = number(
+        "rank", f"Mean rank in {column_name(comparison, column)} (1 is best)", scale={"zero": False, "padding": 8}
+    )
     y, details = category("policy", found.policies), tooltip("policy", Quantity("rank", "Mean rank"))
     layers = [
         mark("rule", {"strokeWidth": 2}, x=x | {"field": "lo"}, x2={"field": "hi"}, y=y, color=shade),
@@ -248,14 +263,14 @@ def _ordered_columns(comparison: Comparison, workload: str) -> list[MetricColumn
 
 def _runs_panel(comparison: Comparison, workload: str, rows: pd.DataFrame, column: MetricColumn) -> Spec:
     definition = comparison.metrics[column.metric]
-    value = metric_quantity(comparison, workload, column, "value")
+    value = metric_quantity(comparison, column, "value")
     frame = rows[["policy", "seed", "value"]].assign(value=rows["value"] / value.factor)
     frame["mean"] = [comparison.mean(p, workload, column.metric, column.part) / value.factor for p in frame["policy"]]
     present = ordered(list(frame["policy"]), comparison.policies)
     shade = policy_colour(comparison, present) | {"legend": None}
     y = category("policy", present, axis={"ticks": False, "domain": False})
     title = ", ".join(part for part in (value.axis_unit, _BETTER.get(definition.better, "")) if part)
-    x = number("value", title, axis={"tickCount": 4})
+    x = number("value", title, axis={"tickCount": 4}, scale={"padding": 8})
     details = tooltip("policy", "seed", value, value.of("mean", "In the tables"))
     layers = [
         mark("tick", {"thickness": 2, "size": 20}, x=x | {"field": "mean"}, y=y, color=shade),

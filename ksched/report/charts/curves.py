@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from itertools import chain
 from typing import Any
 
 import pandas as pd
@@ -9,11 +11,22 @@ import pandas as pd
 from ksched.common import features
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.figure import NEUTRAL, Figure
-from ksched.report.charts.spec import Quantity, chart, mark, number, policy_lines, policy_styles, time_axis, tooltip
+from ksched.report.charts.spec import (
+    Quantity,
+    chart,
+    mark,
+    number,
+    policy_lines,
+    policy_styles,
+    time_axis,
+    tooltip,
+    with_note,
+)
+from ksched.report.data.results import Run
 from ksched.report.export.load_curves import FILES
 from ksched.report.export.published import Published
 from ksched.report.metrics.registry import RESOURCE_NAMES
-from ksched.report.page.numbers import capitalised
+from ksched.report.page.numbers import capitalised, scale
 from ksched.report.views import series
 
 _MEASURES = {
@@ -24,12 +37,25 @@ _MEASURES = {
 """The name and the title of each measure's figure."""
 DEMAND = Quantity("x", "Arrived demand", "%", axis_unit="% of capacity")
 _BAND = "Line: mean; band: range over replicates."
+_NEARLY_ALL = 0.95
+"""A curve's last point is the middle of a bin, so even a whole curve ends a little before its run."""
 
 
-def progress(
-    comparison: Comparison, curves: pd.DataFrame, measure: str, timed: bool, faults: pd.DataFrame | None = None
-) -> Figure:
+def early_end(runs: Iterable[Run], end_s: float) -> str:
+    """Return a sentence to append to a caption if a time axis ends before some run does; otherwise ""."""
+    longest_s = max(run.t_end_us for run in runs) / 1e6
+    if end_s > _NEARLY_ALL * longest_s:
+        return ""
+    return f" The longest run continues until {scale('s', longest_s).value(longest_s)}."
+
+
+def _all_runs(comparison: Comparison, workload: str) -> Iterable[Run]:
+    return chain.from_iterable(comparison.runs[workload].values())
+
+
+def progress(comparison: Comparison, workload: str, curves: pd.DataFrame, measure: str, faults: pd.DataFrame) -> Figure:
     """Draw one of series.MEASURES with a panel per resource, marking ``faults``."""
+    timed = any(run.pending_time_meaningful for run in _all_runs(comparison, workload))
     name, title = _MEASURES[measure]
     frame = curves[["policy", "resource", "x", measure]].assign(lo=curves[f"{measure}_lo"], hi=curves[f"{measure}_hi"])
     x = time_axis(float(frame["x"].max())) if timed else DEMAND
@@ -56,8 +82,9 @@ def progress(
         layers.append(mark("rule", {"color": NEUTRAL, "strokeWidth": 0.8}, where="datum.empty > 0", y=level))
         layers.append(mark("text", label, where="datum.empty > 0", x={"value": "width"}, y=level))
     spec = chart(frame, layers, 180, panels="resource", independent="" if timed else "xy" if trimmed else "x")
-    if timed and faults is not None:
+    if timed:
         spec = with_faults(spec, faults, float(frame["x"].max()), x.factor)
+        caption += early_end(_all_runs(comparison, workload), float(curves["x"].max()))
     return Figure(name, f"{title} {'over time' if timed else 'by arrived demand'}", caption, spec)
 
 
@@ -82,9 +109,9 @@ def load(comparison: Comparison) -> list[Figure]:
         return []
     frame["resource"] = [capitalised(RESOURCE_NAMES.get(r, r)) for r in frame["resource"]]
     layers = policy_lines(comparison, frame, DEMAND, Quantity("gain", "Utilisation gain", "pp"), panel="resource")
-    caption = f"Utilisation minus that of {comparison.baseline}. Line: mean; band: range over workloads."
+    note = f"Utilisation minus that of {comparison.baseline}. Line: mean; band: range over workloads."
     spec = chart(frame, layers, 180, panels="resource", independent="y")
-    return [Figure("load", "Utilisation gain by load", caption, spec)]
+    return [Figure("load", "Utilisation gain by load", "", with_note(spec, note))]
 
 
 def time_figures(
@@ -115,7 +142,8 @@ def time_figures(
         marks = collect_marks(comparison, workload)
     marked = with_faults(spec, marks, float(frame["x"].max()), x.factor)
     band = _BAND if (frame["lo"] < frame["hi"]).any() else ""
-    return [Figure(name, title, f"{band} {note}".strip(), marked)]
+    ending = early_end(_all_runs(comparison, workload), float(frame["x"].max()) * x.factor)
+    return [Figure(name, title, (f"{band} {note}".strip() + ending).strip(), marked)]
 
 
 _COLOUR = "#d64545"

@@ -13,7 +13,7 @@ import pandas as pd
 from ksched.common.ownership import OutputFile
 from ksched.errors import InputError
 from ksched.report.charts.names import with_safe_names
-from ksched.report.charts.printing import COLUMN_WIDTH, render_for_print
+from ksched.report.charts.printing import COLUMN_WIDTH, for_print, sized
 
 Spec = dict[str, Any]
 
@@ -49,11 +49,11 @@ class Figure:
 
     def svg(self, width: float | None = None) -> str:
         """Render a reproducible SVG on white: at screen size, or laid out for print at ``width`` inches."""
-        spec = _without_hover(self.spec)
-        if width is not None:
-            return render_for_print(spec, width, _render)
-        config = {**theme(dark=False, background="white"), "aria": False}
-        return _render({**spec, "config": config})
+        if width is None:
+            config = {**theme(dark=False, background="white"), "aria": False}
+            return _render({**_without_hover(self.spec), "config": config})
+        spec = print_spec(self, width)
+        return sized(_render(spec), **spec["usermeta"])
 
     def save(self, path: Path | str, *, width: float = COLUMN_WIDTH) -> Path:
         """Write a ``.pdf``, ``.svg`` or ``.png`` file, ``width`` inches wide with text of at least 7 pt.
@@ -75,6 +75,11 @@ class Figure:
 
     def _repr_svg_(self) -> str:
         return self.svg()
+
+
+def print_spec(figure: Figure, inches: float) -> Spec:
+    """Lay out a figure for a paper."""
+    return for_print(_without_hover(figure.spec), inches)
 
 
 def _render(spec: Spec) -> str:

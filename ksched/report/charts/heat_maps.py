@@ -6,13 +6,13 @@ import json
 import math
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.answer.columns import column_name, rows_of
-from ksched.report.answer.differences import VERDICTS
-from ksched.report.charts.curves import DEMAND, collect_marks, with_faults
+from ksched.report.answer.columns import rows_of
+from ksched.report.charts.curves import DEMAND, collect_marks, early_end, with_faults
 from ksched.report.charts.figure import NEUTRAL, VERDICT_COLOURS, Figure, Spec
 from ksched.report.charts.spec import (
     Quantity,
     category,
+    change_name,
     chart,
     interval_name,
     line_styles,
@@ -20,12 +20,13 @@ from ksched.report.charts.spec import (
     number,
     time_axis,
     tooltip,
+    with_note,
 )
 from ksched.report.data.occupancy import node_intervals
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import MINUS, Change, capitalised, size_text
 from ksched.report.page.tables import metric_cell
-from ksched.report.views.node_use import NodeUse, node_use
+from ksched.report.views.node_use import NodeUse, first_replicate, node_use
 
 _MAX_HEIGHT = 200
 _MAX_CURVES = 6
@@ -70,6 +71,8 @@ def node_figures(comparison: Comparison, workload: str, use: NodeUse | None, nam
     if use.timed and len(faults):
         spec = with_faults(spec, faults, last / factor, factor)
         caption += " Outlines: faults."
+    if use.timed:
+        caption += early_end(first_replicate(comparison.runs[workload]).values(), last)
     return [Figure(name, f"{subject} by node", caption, spec)]
 
 
@@ -150,16 +153,17 @@ def matrix(comparison: Comparison) -> list[Figure]:
     frame["interval"] = [cell.interval or "none" for cell in cells]
     frame["workload"] = frame["workload"].map(comparison.answer.workloads)
     frame["gain"] = frame["difference"] * {"higher": 1, "lower": -1, "none": 0}[better] * rows["comparable"]
-    stars = ["*" if verdict in VERDICTS else "" for verdict in frame["verdict"]]
-    texts = [_signed(Change(difference, is_relative=relative), unit) for difference in frame["difference"]]
-    frame["text"] = [text + star for text, star in zip(texts, stars, strict=True)]
+    texts = [cell.small for cell in cells]
+    if relative or unit == "%":  # fewer digits than the table's leave space for more columns
+        texts = [_signed(Change(difference, is_relative=relative), unit) for difference in frame["difference"]]
+    frame["text"] = [f"{text}*" if cell.is_significant else text for text, cell in zip(texts, cells, strict=True)]
     extreme = float(frame["gain"].abs().max()) or 1.0
     if relative:  # one manifold increase would leave all other cells pale
         extreme = min(extreme, 100.0)
     x = category("policy", comparison.policies, axis={"orient": "top", "labelAngle": -30, "labelAlign": "left"})
     y = category("workload", comparison.answer.workloads.values())
-    name = column_name(comparison, column)
-    details = tooltip("workload", "policy", change=f"Change in {name}", interval=interval_name(comparison))
+    name = capitalised(change_name(comparison, column))
+    details = tooltip("workload", "policy", change=name, interval=interval_name(comparison))
     shades = {
         "domain": [-extreme, 0, extreme],
         "range": [VERDICT_COLOURS["worse"], "#f5f5f5", VERDICT_COLOURS["better"]],
@@ -171,11 +175,14 @@ def matrix(comparison: Comparison) -> list[Figure]:
         mark("text", {"color": _INK}, x=x, y=y, text={"field": "text"}, tooltip=details),
     ]
     spec = chart(frame, layers, 26 * frame["workload"].nunique())
-    spec["width"] = max(200, min(860, 130 * frame["policy"].nunique()))
-    caption = f"Mean paired change from {comparison.baseline}; a star marks a significant one."
+    policies = frame["policy"].nunique()
+    spec["width"] = max(200, min(860, 130 * policies))
+    # In a narrower plot, the cells' texts would overlap.
+    spec["usermeta"] = {"characters": policies * (max(map(len, frame["text"])) + 1)}
+    note = f"{name}; a star marks a significant one."
     if better != "none":
-        caption += " Green is better and orange worse, with no colour where the favoured side did less work."
-    return [Figure("matrix", f"{column.title} by policy and workload", caption, spec)]
+        note += " Green is better and orange worse, with no colour where the favoured side did less work."
+    return [Figure("matrix", f"{column.title} by policy and workload", "", with_note(spec, note))]
 
 
 def _signed(change: Change, unit: str) -> str:

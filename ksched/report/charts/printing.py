@@ -1,4 +1,8 @@
-"""Lay out a chart for a paper. One unit of its specification is then one point."""
+"""Lay out a chart for a paper. One unit of its specification is then one point.
+
+The layout rests on estimates of the texts' sizes, and on no trial rendering, so the page can save the same figure as
+a file has. A slightly wider result is scaled down.
+"""
 
 from __future__ import annotations
 
@@ -6,8 +10,7 @@ import json
 import math
 import re
 import textwrap
-from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any
 
 from ksched.errors import InputError
@@ -27,10 +30,13 @@ _NARROW_PLOT = 60
 _PRINT_HEIGHT = 0.55
 """A panel's height in print, as a share of that on the screen."""
 _LOW_PANEL = 45
-_MAX_RENDERS = 5
 _MAX_WORD = 26
 _CHARACTER = 4.4
 """Mean width of a character in points."""
+_LINE = 11
+_X_AXIS = 14
+_GAP = 8
+"""Heights in points: of a line of text, of an axis without its title, and between the parts of a figure."""
 _ROOT_SIZE = re.compile(r'width="([\d.]+)" height="([\d.]+)" viewBox="[^"]*"')
 _BACKGROUND = re.compile(r'<rect width="[\d.]+"')
 
@@ -54,41 +60,28 @@ class _Layout:
     panel_width: float
     height_factor: float
 
-    @property
-    def widest(self) -> float:
-        """The width from which text gets too small when the figure is scaled down."""
-        return self.width * FONT_SIZE / _MIN_FONT_SIZE
+
+def for_print(spec: dict[str, Any], inches: float) -> dict[str, Any]:
+    """Lay out a chart for a width, and at most a page's height. Its ``usermeta`` holds the limits for :func:`sized`."""
+    check_width(inches)
+    layout = _fitting_layout(spec, 72 * inches)
+    limits = {"width": layout.width, "height": 72 * PAGE_HEIGHT, "min_scale": _MIN_FONT_SIZE / FONT_SIZE}
+    return _resized(spec, layout) | {"config": _config(layout, _label_width(spec, layout.width)), "usermeta": limits}
 
 
-def render_for_print(spec: dict[str, Any], inches: float, render: Callable[[dict[str, Any]], str]) -> str:
-    """Render an SVG of the given width, and at most a page's height.
+def sized(svg: str, width: float, height: float, min_scale: float) -> str:
+    """Give a rendered chart its size in points, as ``paperSize`` in report.js does.
 
     A chart that cannot fit becomes wider, so its text stays above 7 pt. Only one that fits no page is scaled further.
     """
-    check_width(inches)
-    layout = _layout(spec, 72 * inches, int(72 * inches // _PANEL))
-    is_narrowed = False
-    for attempt in range(_MAX_RENDERS):  # the size of the labels is known only after rendering
-        svg = render({**_resized(spec, layout), "config": _config(layout, _label_width(spec, layout.width))})
-        size = _ROOT_SIZE.search(svg)
-        assert size is not None
-        drawn = max(float(size[1]), layout.width)
-        height = float(size[2])
-        scale = layout.width / min(drawn, layout.widest)
-        if attempt + 1 == _MAX_RENDERS:
-            break
-        if drawn > layout.widest and not is_narrowed:
-            layout = replace(layout, panel_width=max(40, layout.panel_width - (drawn - layout.width) / layout.columns))
-            is_narrowed = True
-        elif height * scale > 72 * PAGE_HEIGHT and (lower := _lower(spec, layout, height)) != layout:
-            is_narrowed = lower.panel_width == layout.panel_width
-            layout = lower
-        else:
-            break
-    scale = min(scale, 72 * PAGE_HEIGHT / height)
-    root = f'width="{drawn * scale:.2f}pt" height="{height * scale:.2f}pt" viewBox="0 0 {drawn:g} {height:g}"'
-    svg = _BACKGROUND.sub(f'<rect width="{drawn:g}"', svg, count=1)
-    return _ROOT_SIZE.sub(root, svg, count=1)
+    size = _ROOT_SIZE.search(svg)
+    assert size is not None
+    drawn_width = max(float(size[1]), width)
+    drawn_height = float(size[2])
+    scale = min(max(width / drawn_width, min_scale), height / drawn_height)
+    root = f'width="{drawn_width * scale:.2f}pt" height="{drawn_height * scale:.2f}pt"'
+    svg = _BACKGROUND.sub(f'<rect width="{drawn_width:g}"', svg, count=1)
+    return _ROOT_SIZE.sub(f'{root} viewBox="0 0 {drawn_width:g} {drawn_height:g}"', svg, count=1)
 
 
 def _panels(spec: dict[str, Any]) -> list[dict[str, Any]]:
@@ -98,36 +91,79 @@ def _panels(spec: dict[str, Any]) -> list[dict[str, Any]]:
     return list(spec.get("concat") or [spec])
 
 
-def _layout(spec: dict[str, Any], width: float, columns: int) -> _Layout:
-    """Lay out a chart in at most so many columns, with panels of the usual height."""
-    columns = max(1, min(len(_panels(spec)), columns))
-    panel_width = max(40, (width - _label_width(spec, width)) / columns - 20)
-    return _Layout(width, columns, panel_width, _PRINT_HEIGHT)
-
-
-def _lower(spec: dict[str, Any], layout: _Layout, height: float) -> _Layout:
-    """Fit a chart of some ``height`` on a page: by lower panels, then by more columns, and then by the page's width."""
+def _fitting_layout(spec: dict[str, Any], width: float) -> _Layout:
+    """Fit a chart on a page: by lower panels, then by more columns, and then by the page's width."""
     panels = _panels(spec)
-    view = panels[0].get("height", 0)
-    if not view:
-        return layout
-    lowest = min(_PRINT_HEIGHT, max(_LOW_PANEL, (FONT_SIZE + 1) * _named_rows(panels[0])) / view)
-    margin = height / math.ceil(len(panels) / layout.columns) - view * layout.height_factor
-    candidates = [layout]
-    for width in dict.fromkeys([layout.width, max(layout.width, 72 * PAGE_WIDTH)]):
-        narrowest = max(_NARROW_PANEL, _label_width(spec, width) + _NARROW_PLOT)
-        candidates += [_layout(spec, width, count) for count in range(layout.columns + 1, int(width // narrowest) + 1)]
-    for candidate in candidates:
-        # Half a point per row is lost to rounding.
-        fitting = (72 * PAGE_HEIGHT / math.ceil(len(panels) / candidate.columns) - margin - 0.5) / view
+    usual = max(1, min(len(panels), int(width // _PANEL)))
+    height = panels[0].get("height")
+    if not height:
+        return _Layout(width, usual, _plot_width(spec, width, usual), _PRINT_HEIGHT)
+    candidates = [(width, usual)]
+    for total in dict.fromkeys([width, max(width, 72 * PAGE_WIDTH)]):
+        narrowest = max(_NARROW_PANEL, _label_width(spec, total) + _NARROW_PLOT)
+        most = min(len(panels), int(total // narrowest))
+        candidates += [(total, columns) for columns in range(usual + 1, most + 1)]
+    lowest = min(_PRINT_HEIGHT, max(_LOW_PANEL, (FONT_SIZE + 1) * _named_rows(panels[0])) / height)
+    for total, columns in candidates:
+        fitting = _free_height(spec, total, columns) / height
         if fitting >= lowest:
-            return replace(candidate, height_factor=min(fitting, _PRINT_HEIGHT))
-    return replace(candidates[-1], height_factor=lowest)
+            break
+    return _Layout(total, columns, _plot_width(spec, total, columns), min(max(fitting, lowest), _PRINT_HEIGHT))
+
+
+def _has_own_axis(spec: dict[str, Any], channel: str) -> bool:
+    """Return whether each panel, or else each layer, draws an axis of its own."""
+    return "concat" in spec or any(channel in resolved for resolved in spec.get("resolve", {}).values())
+
+
+def _plot_width(spec: dict[str, Any], width: float, columns: int) -> float:
+    axes = 1
+    if _has_own_axis(spec, "y"):
+        axes = len(spec["layer"]) if "layer" in spec else columns
+    least = _CHARACTER * spec.get("usermeta", {}).get("characters", 0)
+    return max(40, least, (width - axes * _label_width(spec, width)) / columns - 20)
+
+
+def _free_height(spec: dict[str, Any], width: float, columns: int) -> float:
+    """Estimate the height that a page leaves for each plot, after all titles, axes, legends and notes."""
+    panels = _panels(spec)
+    rows = math.ceil(len(panels) / columns)
+    names = spec.get("facet", {}).get("sort", ())
+    plot_width = _plot_width(spec, width, columns)
+    title_lines = max((len(_header_lines(name, plot_width)) for name in names), default=1)
+    axis_height = _X_AXIS
+    if any(x.get("title") for x in _channels(panels[0], "x")):
+        axis_height += _LINE
+    axes = rows if _has_own_axis(spec, "x") else 1
+    other_lines = len(_note_lines(spec, width)) + _legend_lines(panels[0], width)
+    used = rows * (title_lines * _LINE + _GAP) + axes * axis_height + other_lines * _LINE + 2 * _GAP
+    return (72 * PAGE_HEIGHT - used) / rows
+
+
+def _channels(view: dict[str, Any], name: str) -> list[dict[str, Any]]:
+    """List one channel of each layer."""
+    return [layer.get("encoding", {}).get(name, {}) for layer in view.get("layer", [view])]
+
+
+def _legend_lines(view: dict[str, Any], width: float) -> int:
+    for colour in _channels(view, "color"):
+        if legend := _wrap_legend(colour, width).get("legend"):
+            is_list = "columns" in legend  # and otherwise a colour bar, with its title and labels
+            return math.ceil(len(colour["scale"]["domain"]) / legend["columns"]) if is_list else 3
+    return 0
+
+
+def _note_lines(spec: dict[str, Any], width: float) -> list[str]:
+    """Wrap the note below a chart. Any other title is a string."""
+    title = spec.get("title")
+    if not isinstance(title, dict) or not isinstance(title["text"], list):
+        return []
+    return textwrap.wrap(" ".join(title["text"]), int(width / _CHARACTER))
 
 
 def _named_rows(view: dict[str, Any]) -> int:
     """Count the categories of the y axis, each of which needs a line for its label."""
-    return max(len(layer.get("encoding", {}).get("y", {}).get("sort", ())) for layer in view.get("layer", [view]))
+    return max(len(y.get("sort", ())) for y in _channels(view, "y"))
 
 
 def _label_width(spec: dict[str, Any], width: float) -> float:
@@ -148,8 +184,8 @@ def _resized(spec: dict[str, Any], layout: _Layout) -> dict[str, Any]:
         spec |= {"width": round(layout.panel_width), "height": round(layout.height_factor * spec["height"])}
     if "columns" in spec:
         spec["columns"] = layout.columns
-    if isinstance(title := spec.get("title"), dict) and isinstance(title["text"], list):  # a note
-        spec["title"] = title | {"text": textwrap.wrap(" ".join(title["text"]), int(layout.width / _CHARACTER))}
+    if note := _note_lines(spec, layout.width):
+        spec["title"] = spec["title"] | {"text": note}
     if "sort" in spec.get("facet", {}):
         lines = {name: _header_lines(name, layout.panel_width) for name in spec["facet"]["sort"]}
         position = f"indexof({json.dumps(list(lines))}, datum.value)"

@@ -10,6 +10,7 @@ from typing import Any
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.answer.columns import column_name
 from ksched.report.answer.differences import is_of_subset
 from ksched.report.answer.record import MetricColumn
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Spec, csv_data
@@ -65,9 +66,14 @@ def scaled(field: str, name: str, shown: Scale) -> Quantity:
     return Quantity(field, name, factor=shown.factor, axis_unit=shown.suffix.strip(), shown=shown)
 
 
-def metric_quantity(comparison: Comparison, workload: str, column: MetricColumn, field: str) -> Quantity:
-    """Describe a metric's values in the unit and format of its row in the summary table."""
-    return scaled(field, column.title, column_scale(comparison, [column], [workload]))
+def metric_quantity(comparison: Comparison, column: MetricColumn, field: str) -> Quantity:
+    """Describe a metric's values in the unit and format of the summary table."""
+    return scaled(field, column.title, column_scale(comparison, [column], comparison.workloads))
+
+
+def change_name(comparison: Comparison, column: MetricColumn) -> str:
+    """Name a change by its metric and its baseline, which a figure's file must state."""
+    return f"change in {column_name(comparison, column)} from {comparison.baseline}"
 
 
 def time_axis(longest_s: float, field: str = "x") -> Quantity:
@@ -159,6 +165,8 @@ def chart(frame: pd.DataFrame, layers: Sequence[Spec], height: int, *, panels: s
         "data": csv_data(frame),
         "facet": facet,
         "columns": 3,
+        # By default, panels with axes of their own are not aligned, and would shift against the labels that they share.
+        "align": "each",
         "spec": view | {"width": 810 // min(3, len(facet["sort"]))},
         "resolve": {"scale": dict.fromkeys(independent, "independent")},
     }

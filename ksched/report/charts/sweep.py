@@ -28,6 +28,7 @@ from ksched.report.charts.spec import (
     with_note,
 )
 from ksched.report.page.numbers import rounds_away, scale, with_unit
+from ksched.report.page.tables import column_scale
 from ksched.report.views.sweep_points import changes_workload, sweep
 
 GUARDRAILS = "guardrails"
@@ -86,7 +87,7 @@ def _by_metric(
 def _by_setting(comparison: Comparison, axis: str, points: pd.DataFrame) -> list[Figure]:
     """Draw the primary metric, with a panel for each combination of the workload's other axes."""
     column = comparison.answer.column
-    data, title = _in_readable_unit(comparison, points, column)
+    data, title = _in_table_unit(comparison, points, column)
     if not len(data):
         return []
     data["panel"] = data["setting"]
@@ -118,20 +119,20 @@ def _metric_panels(comparison: Comparison, points: pd.DataFrame, columns: Sequen
     """Select the points of some metrics, and name their panels by metric and setting."""
     panels = []
     for column in columns:
-        data, title = _in_readable_unit(comparison, points, column)
+        data, title = _in_table_unit(comparison, points, column)
         names = [f"{title}, {setting}" if setting else title for setting in data["setting"]]
         if names:
             panels.append(data.assign(panel=names))
     return pd.concat(panels) if panels else pd.DataFrame()
 
 
-def _in_readable_unit(comparison: Comparison, points: pd.DataFrame, column: MetricColumn) -> tuple[pd.DataFrame, str]:
-    """Return a metric's points in a unit that suits their size, and its title with that unit."""
+def _in_table_unit(comparison: Comparison, points: pd.DataFrame, column: MetricColumn) -> tuple[pd.DataFrame, str]:
+    """Return a metric's points in the unit of its tables, and its title with that unit."""
     data = rows_of(points, column).drop(columns=["part", "diff"]).assign(metric=column.title)
-    unit = comparison.metrics[column.metric].unit_of(column.part)
-    shown = scale(unit, *data["y"])
+    shown = column_scale(comparison, [column], comparison.workloads)
     data[["y", "lo", "hi"]] /= shown.factor
-    return data, with_unit(heading(comparison, column, marked=False), shown.suffix.strip() or unit)
+    unit = shown.suffix.strip() or comparison.metrics[column.metric].unit_of(column.part)
+    return data, with_unit(heading(comparison, column, marked=False), unit)
 
 
 def _curves(
@@ -157,7 +158,8 @@ def _curves(
     notes = [subset_note(comparison, comparison.workloads, columns)]
     if not changes_workload(comparison, axis) and (data["lo"] < data["hi"]).any():
         band_name = f"Baseline plus the {interval_name(comparison)}"
-        notes.insert(0, f"Points: the values in the tables. Bands: the baseline plus the {interval_name(comparison)}.")
+        bands = f"Bands: {comparison.baseline} plus the {interval_name(comparison)}."
+        notes.insert(0, f"Points: the values in the tables. {bands}")
     details = tooltip(line="Policy") + tooltip(swept, "metric", text="Value", interval=band_name)
     marker = {"filled": True, "size": 55, "opacity": 1}
     interval: Spec = {"x": x, "y": y | {"field": "lo"}, "y2": {"field": "hi"}, "color": colour}
@@ -252,13 +254,10 @@ def _crossing_figure(comparison: Comparison, axis: str, axis_scale: AxisScale) -
     if not curves:
         return []
     column = comparison.answer.column
-    frame = sweep(comparison, axis, [column])
+    frame, title = _in_table_unit(comparison, sweep(comparison, axis, [column]), column)
     lines = list(dict.fromkeys(frame["line"]))
-    unit = comparison.metrics[column.metric].unit_of(column.part)
-    shown = scale(unit, *frame["y"][frame["baseline"] == 1])
     x, swept = _x_encoding(axis, axis_scale.unit, frame["x"].tolist())
-    data = frame[["line", "setting", "swept", "text"]].assign(x=frame["x"] / swept.factor, y=frame["y"] / shown.factor)
-    title = with_unit(heading(comparison, column, marked=False), shown.suffix.strip() or unit)
+    data = frame[["line", "setting", "swept", "text", "y"]].assign(x=frame["x"] / swept.factor)
     y = number("y", title, scale=_scale(data["y"].tolist()), axis={"tickCount": 5, "grid": False})
     styles = line_styles("line", lines, comparison.baseline, lines)
     details = tooltip(line="Policy") + tooltip(swept, text=column.title)

@@ -147,7 +147,7 @@ def _metrics(nodes: _Nodes, which: str) -> list[Metric]:
         parts_default=0.0,
         recorded=of_record,
         meaning=f"Time-averaged number of {which}, by pool.",
-        term=f"nodes {nodes.adjective} ({{part}})",
+        term=f"nodes {nodes.adjective} (pool {{part}})",
         covers="arrivals",
         needs=nodes.needs,
     )

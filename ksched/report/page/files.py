@@ -1,55 +1,105 @@
-"""Name the files that the page's tables and figures link to."""
+"""Make the files that the page's tables and figures link to, from what the page shows."""
 
 from __future__ import annotations
+
+import base64
+import zlib
 
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.charts.figure import Figure
-from ksched.report.page.tables import Matrix, Section, file_name
+from ksched.report.charts.figure import Figure, pdf
+from ksched.report.charts.printing import COLUMN_WIDTH
+from ksched.report.export.latex import page_table
+from ksched.report.export.load_curves import to_csv
+from ksched.report.page.tables import Matrix, file_name, legends
 
+MAIN_TABLE = "tables/main.tex"
+EMBEDDED_BUDGET = 2_000_000
+"""Bytes of the compressed files inside the page."""
 _MAX_STEM = 60
 
 
 def figure_anchor(comparison: Comparison, workload: str, figure: Figure) -> str:
     """Return a figure's anchor in the page, and its path in ``figures``: its name, after its workload's if need be."""
+    return _folder(comparison, workload) + figure.name
+
+
+def _folder(comparison: Comparison, workload: str) -> str:
     if not workload or len(comparison.workloads) == 1:
-        return figure.name
+        return ""
     # The position keeps two workloads apart whose names differ only in characters no file name can have.
     position = comparison.workloads.index(workload) + 1
-    return f"{position:02d}-{file_name(workload)}/{figure.name}"
+    return f"{position:02d}-{file_name(workload)}/"
 
 
 class PageFiles:
-    """The links of one page, as paths in the report's folder.
+    """The downloads of one page.
 
     Attributes:
-        copied_tables: The tables of the page that no exported table holds, by the paths that they were given.
+        contents: The files, by their paths in the report's folder.
+        figure_width: The width of a saved figure in inches.
     """
 
-    def __init__(self, *, has_figures: bool = False) -> None:
-        self._has_figures = has_figures
-        self.copied_tables: dict[str, pd.DataFrame] = {}
+    def __init__(self, comparison: Comparison, figure_width: float = COLUMN_WIDTH) -> None:
+        self.contents: dict[str, bytes] = {}
+        self.figure_width = figure_width
+        self._comparison = comparison
+        self._legends = legends(comparison)
+
+    def add_figure(self, anchor: str, figure: Figure) -> None:
+        """Render a figure as PDF and SVG."""
+        svg = figure.svg(self.figure_width)
+        self.contents[f"figures/{anchor}.pdf"] = pdf(svg)
+        self.contents[f"figures/{anchor}.svg"] = svg.encode()
 
     def of_figure(self, anchor: str) -> list[str]:
         """List a figure's files; none if the report is written without them."""
-        if not self._has_figures:
-            return []
-        return [f"figures/{anchor}.pdf", f"figures/{anchor}.svg"]
+        return [path for path in (f"figures/{anchor}.pdf", f"figures/{anchor}.svg") if path in self.contents]
 
-    def of_table(self, table: Matrix, section: Section | None) -> list[str]:
-        """List a table's files, or else those of its section. One without any gets a copy of its cells."""
-        if table.files:
-            return [f"tables/{name}" for name in table.files]
-        if section and section.data:
-            return [f"tables/{name}.csv" for name in section.data]
-        title = table.title or (section.title if section else "table")
-        stem = file_name(title.partition(";")[0].lower())[:_MAX_STEM]
-        path = f"page-tables/{stem}.csv"
+    def add_table(self, table: Matrix, title: str, workload: str = "") -> list[str]:
+        """Format a table as CSV and LaTeX, and return their paths."""
+        name = file_name(title.partition(";")[0].lower())[:_MAX_STEM]
+        first = f"page-tables/{_folder(self._comparison, workload)}{name}"
+        stem = first
         number = 1
-        while path in self.copied_tables:
+        while f"{stem}.csv" in self.contents:
             number += 1
-            path = f"page-tables/{stem}-{number}.csv"
-        rows = [[head, *(cell.in_one_line for cell in cells)] for head, cells in table.rows]
-        self.copied_tables[path] = pd.DataFrame(rows, columns=[table.corner, *table.columns])
-        return [path]
+            stem = f"{first}-{number}"
+        if _folder(self._comparison, workload):
+            title += f", on {self._comparison.answer.workloads[workload]}"
+        self.contents[f"{stem}.csv"] = to_csv(_frame(table)).encode()
+        self.contents[f"{stem}.tex"] = page_table(self._comparison, table, title, self._legends).encode()
+        return [f"{stem}.csv", f"{stem}.tex"]
+
+    def embedded(self) -> dict[str, str]:
+        """Encode the files for the page, the smallest first, as far as its budget allows.
+
+        A page that is opened from a disk cannot download a file beside it, but only open it.
+        """
+        compressed = {path: zlib.compress(content) for path, content in self.contents.items()}
+        encoded = {}
+        used = 0
+        for path in sorted(compressed, key=lambda path: len(compressed[path])):
+            used += len(compressed[path])
+            if used > EMBEDDED_BUDGET:
+                break
+            encoded[path] = base64.b64encode(compressed[path]).decode()
+        return encoded
+
+
+def _frame(table: Matrix) -> pd.DataFrame:
+    """Spread the cells over columns: each value is followed by its change and its test."""
+    headings = [table.corner]
+    columns = [[head for head, _ in table.rows]]
+    for position, heading in enumerate(table.columns):
+        cells = [row[position] for _, row in table.rows]
+        headings.append(heading)
+        columns.append([cell.value_text for cell in cells])
+        details = [{"change": cell.change_text, **cell.test} for cell in cells]
+        for label in dict.fromkeys(label for of_cell in details for label in of_cell):
+            texts = [of_cell.get(label, "") for of_cell in details]
+            if any(texts):
+                headings.append(f"{heading}: {label}")
+                columns.append(texts)
+    return pd.DataFrame(list(zip(*columns, strict=True)), columns=headings)

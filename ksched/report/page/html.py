@@ -6,7 +6,7 @@ import json
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from functools import cache
+from functools import cache, partial
 from itertools import chain, pairwise
 from typing import TYPE_CHECKING, Any
 
@@ -25,10 +25,11 @@ from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import headline
 from ksched.report.answer.service_sentences import next_steps
 from ksched.report.cache import chart_library
+from ksched.report.charts.figure import print_spec
 from ksched.report.charts.names import with_safe_names
 from ksched.report.charts.sweep import GUARDRAILS
 from ksched.report.data.results import Run
-from ksched.report.page.files import PageFiles, figure_anchor
+from ksched.report.page.files import MAIN_TABLE, PageFiles, figure_anchor
 from ksched.report.page.first_page import first_figures
 from ksched.report.page.numbers import NOTHING, scale
 from ksched.report.page.overview import (
@@ -51,6 +52,8 @@ from ksched.report.page.tables import (
     metric_headers,
     metric_rows,
     policy_table,
+    statistics_table,
+    tests_by_workload,
     whole,
 )
 from ksched.report.views.node_use import gantt
@@ -68,7 +71,6 @@ SPEC_BUDGET = 4_000_000
 MAX_CARDS = 12
 """Maximum number of policies described individually."""
 _MAX_UNBROKEN = 16
-_DIVERGENCE_FILES = ("divergence.csv", "divergence_scores.csv")
 STATISTICS_PAGE = "docs/background/statistics.md"
 _CODE = re.compile(r"(?<![\w`])(?::[a-z]+:(?=`))?(?P<marks>``?)(?P<code>[^`\n]+)(?P=marks)(?![\w`])")
 """Text in one or two backticks, after a Sphinx role if there is one. A backtick within a word is not a mark."""
@@ -88,7 +90,7 @@ def render(
         figures: The figures of each workload that is shown in detail; those under "" are about all workloads.
         divergences: Where each policy first diverges from the baseline.
         sections: The sections of those workloads.
-        files: Names the files that the page links to, and collects those that have yet to be written.
+        files: The files that the page links to. Those of its tables are added.
     """
     multiple = len(comparison.workloads) > 1
     main = comparison.answer.columns
@@ -106,9 +108,12 @@ def render(
         chosen = first_figures(comparison, own if only in figures else (), has_sweep=bool(leading))
         picture = [*((figure_anchor(comparison, only, figure), figure) for figure in chosen), *leading]
     drawn = [(w, f) for w in figures for f in (*figures[w], *(g for part in sections.get(w, ()) for g in part.figures))]
-    specs = {figure_anchor(comparison, workload, figure): figure.spec for workload, figure in drawn}
+    by_anchor = {figure_anchor(comparison, workload, figure): figure for workload, figure in drawn}
+    files = files or PageFiles(comparison)
     return _template("report.html.j2").render(
-        files=files or PageFiles(),
+        files=files,
+        main_table=MAIN_TABLE,
+        studied=next(iter(comparison.answer.policies), None),
         name=comparison.results.name,
         question=comparison.results.question,
         finding=headline(comparison.answer),
@@ -138,6 +143,8 @@ def render(
         details_options=_details_options(comparison, detailed),
         many=multiple,
         columns=metric_headers(comparison),
+        statistics_table=partial(statistics_table, comparison),
+        tests=tests_by_workload(comparison) if multiple and len(comparison.frame) else [],
         whole=whole(comparison),
         seeds=validity.describe_seed_variation(comparison),
         horizon=validity.horizon(comparison),
@@ -150,10 +157,18 @@ def render(
         choices=_choices_table(comparison),
         provenance=_provenance(comparison),
         tested=validity.tested_text(comparison),
-        themes=_script_json({"light": charts.theme(dark=False), "dark": charts.theme(dark=True)}),
-        specs=_script_json(with_safe_names(specs)),
+        themes={"light": charts.theme(dark=False), "dark": charts.theme(dark=True)},
+        specs={anchor: with_safe_names(figure.spec) for anchor, figure in by_anchor.items()},
+        print_specs={anchor: _print_layout(figure, files.figure_width) for anchor, figure in by_anchor.items()},
         bundle=_bundle(),
     )
+
+
+def _print_layout(figure: charts.Figure, inches: float) -> dict[str, Any]:
+    """Lay out a figure for a paper, without the data that the page has already."""
+    layout = print_spec(figure, inches)
+    layout.pop("data", None)
+    return dict(with_safe_names(layout))
 
 
 def _leading(overview: Sequence[tuple[str, charts.Figure]]) -> list[tuple[str, charts.Figure]]:
@@ -242,7 +257,7 @@ def _matrices(comparison: Comparison, others: Sequence[MetricColumn]) -> list[Ma
         # The summary table of a grid would have a row for each workload and metric.
         main, *rest = dict.fromkeys([comparison.answer.column, *comparison.answer.columns, *others])
         return [_by_workload(comparison, column) for column in (main, *rest)]
-    tables = [summary_table(comparison)]
+    tables = [replace(summary_table(comparison), title="Summary table")]
     if others:
         tables.append(replace(policy_table(comparison, others, comparison.workloads), title="Other tested metrics"))
     return tables
@@ -270,6 +285,7 @@ def _workload(
     parts = [(part, remaining(part.figures)) for part in sections]
     return {
         "id": f"workload-{position + 1}",
+        "key": workload,
         "name": comparison.answer.workloads[workload],
         "described": describe_workload(comparison, workload),
         "gantt": gantt(comparison, workload),
@@ -286,12 +302,15 @@ def _workload(
 def _unscheduled_table(comparison: Comparison, workload: str) -> Matrix:
     means = unscheduled_table(comparison, workload)
     table = means_table("Unscheduled pods by reason", means, "last reason", "pods")
-    return replace(table, note="Mean per run.", files=["summary.csv"])
+    return replace(table, note="Mean per run.")
 
 
 def _censoring_table(comparison: Comparison) -> Matrix:
     rows = [(policy, list(map(Cell, values))) for policy, values in validity.censoring_table(comparison)]
-    return Matrix("", validity.CENSORING, rows, "pods per run", files=["censoring.csv"])
+    # The windows of one replay add up. Other replicates are averaged, also where the values are the whole trace's.
+    is_mean = len(comparison.seeds) > 1 and not comparison.continuous.issuperset(comparison.workloads)
+    corner = f"pods, mean per {comparison.replicate_name}" if is_mean else "pods per run"
+    return Matrix("", validity.CENSORING, rows, corner)
 
 
 def _reading_table(reading: Reading) -> Matrix:
@@ -335,7 +354,7 @@ def _score_tables(one: Divergence) -> list[Matrix]:
         plugins = list(dict.fromkeys(plugin for verdict in by_node.values() for plugin in verdict["scores"]))
         rows = [(node, _score_cells(verdict, plugins, node == chosen)) for node, verdict in by_node.items()]
         if rows:
-            tables.append(Matrix(f"Scores under {judge}", [*plugins, "total"], rows, "node", files=_DIVERGENCE_FILES))
+            tables.append(Matrix(f"Scores under {judge}", [*plugins, "total"], rows, "node"))
     return tables
 
 
@@ -422,7 +441,7 @@ def _template(name: str) -> Template:
         lstrip_blocks=True,
     )
     environment.filters |= {"unbroken": _unbroken, "plain": plain, "breakable": _breakable, "slug": _slug}
-    environment.filters["csv_path"] = "tables/{}.csv".format
+    environment.filters |= {"csv_path": "tables/{}.csv".format, "script_json": _script_json}
     return environment.get_template(name)
 
 

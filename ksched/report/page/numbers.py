@@ -106,6 +106,14 @@ def shared_scale(unit: str, values: Iterable[float]) -> Scale:
     return _resolving(chosen, min(sizes) / 5, 3)
 
 
+def in_unit_of(other: Scale, values: Iterable[float]) -> Scale:
+    """Choose the decimals for some values in the unit of another scale."""
+    sizes = [abs(value) for value in values if value and not math.isnan(value)]
+    if not sizes:
+        return other
+    return _resolving(replace(other, digits=_digits(max(sizes) / other.factor)), min(sizes) / 5, 6)
+
+
 def pair_scale(unit: str, value: float, other: float) -> Scale:
     """Choose a scale on which two values differ visibly, and neither is rounded to zero."""
     chosen = shared_scale(unit, [value, other])

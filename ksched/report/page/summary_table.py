@@ -14,7 +14,7 @@ from rich.text import Text
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.differences import recorded_value
 from ksched.report.answer.record import MetricColumn
-from ksched.report.page.tables import METRIC_FILES, UNEQUAL_WORK, Cell, Matrix, column_scale, metric_cell
+from ksched.report.page.tables import UNEQUAL_WORK, Cell, Matrix, column_scale, metric_cell
 
 RECORDED = "recorded"
 STYLES = {"better": "green", "worse": "red", "higher": "cyan", "lower": "cyan", "neutral": "cyan"}
@@ -55,7 +55,7 @@ def summary_table(
         cells = [metric_cell(comparison, policy, workload, column, shown) for policy in policies]
         cells += [Cell(shown.value(values[position])) for values in references.values()]
         lines.append((titles[position], cells))
-    return Matrix("", [*policies, *references], lines, corner, files=["main.tex", *METRIC_FILES])
+    return Matrix("", [*policies, *references], lines, corner)
 
 
 def _reference_values(comparison: Comparison, rows: Sequence[Row]) -> dict[str, list[float]]:

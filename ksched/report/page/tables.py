@@ -21,11 +21,13 @@ from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import (
     Scale,
     change_text,
+    in_unit_of,
     p_text,
     range_text,
     scale,
     separating,
     shared_scale,
+    with_unit,
 )
 
 if TYPE_CHECKING:
@@ -34,9 +36,8 @@ if TYPE_CHECKING:
 OTHER_PODS = "\N{DAGGER}"
 OTHER_PODS_LEGEND = f"{OTHER_PODS} policy vs baseline over the pods, jobs and replicates with a value under both"
 UNEQUAL_WORK = "\N{DOUBLE DAGGER}"
-METRIC_FILES = ("summary.csv", "comparison.csv")
-"""The tables with each metric's values, and with their changes."""
 _MAX_REASONS = 4
+_P_VALUES = {"p_typical": "unadjusted p", "p_holm": "Holm-adjusted p", "p_variants": "p among variants"}
 
 
 @dataclass(frozen=True)
@@ -46,6 +47,7 @@ class Cell:
     Below a value, the second line is the change from the baseline's. The page and LaTeX show no more than these two.
     A terminal has no chart for the interval: it adds ``typical``, the test's own estimate, and shows ``with_interval``
     for the change if the interval is that of the change itself. Tooltips show the ``interval`` alone.
+    ``test`` has the results of the change's test by their names, for the page's tooltip and the table's CSV file.
     """
 
     text: str
@@ -56,6 +58,7 @@ class Cell:
     typical: str = ""
     with_interval: str = ""
     interval: str = ""
+    test: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def is_significant(self) -> bool:
@@ -63,24 +66,27 @@ class Cell:
         return self.tone in VERDICTS
 
     @property
-    def in_one_line(self) -> str:
-        """Both of its texts, for a CSV file."""
-        return f"{self.text} ({self.small})" if self.small else self.text
+    def change_text(self) -> str:
+        """Its change from the baseline, with a star if that is significant; "" if its second line is no change."""
+        if self.tone not in VERDICT_NAMES:
+            return ""
+        return f"{self.small}*" if self.is_significant else self.small
+
+    @property
+    def value_text(self) -> str:
+        """Its texts other than a change, in one line."""
+        return f"{self.text} ({self.small})" if self.small and not self.change_text else self.text
 
 
 @dataclass(frozen=True)
 class Matrix:
-    """A table of cells with row and column headers; ``note`` appears below the table.
-
-    ``files`` are those in the report's folder ``tables`` that hold its numbers.
-    """
+    """A table of cells with row and column headers; ``note`` appears below the table."""
 
     title: str
     columns: Sequence[str]
     rows: Sequence[tuple[str, Sequence[Cell]]]
     corner: str = ""
     note: str = ""
-    files: Sequence[str] = ()
 
 
 def metric_table(comparison: Comparison, workload: str, metrics: Iterable[str]) -> list[Matrix]:
@@ -99,13 +105,23 @@ def policy_table(comparison: Comparison, columns: Sequence[MetricColumn], worklo
         head = f"{comparison.answer.workloads[workload]}: {policy}" if len(workloads) > 1 else policy
         rows.append((head, [metric_cell(comparison, policy, workload, column, scales[column]) for column in columns]))
     corner = "workload: policy" if len(workloads) > 1 else "policy"
-    return Matrix("", [column.title for column in columns], rows, corner, files=METRIC_FILES)
+    return Matrix("", [column.title for column in columns], rows, corner)
 
 
 def column_scale(comparison: Comparison, columns: Sequence[MetricColumn], workloads: Sequence[str]) -> Scale:
-    """Choose one scale for the values of all policies in ``columns``, which have the same unit."""
-    means = [comparison.mean(p, w, c.metric, c.part) for c in columns for w in workloads for p in comparison.policies]
-    shown = shared_scale(comparison.metrics[columns[0].metric].unit_of(columns[0].part), means)
+    """Choose one scale for the values of all policies in ``columns``, which have the same unit.
+
+    Only its decimals depend on the ``workloads``, so a metric has one unit in all tables and figures.
+    """
+
+    def means(of: Sequence[str]) -> list[float]:
+        return [comparison.mean(p, w, c.metric, c.part) for c in columns for w in of for p in comparison.policies]
+
+    unit = comparison.metrics[columns[0].metric].unit_of(columns[0].part)
+    shown = shared_scale(unit, means(workloads))
+    overall = shared_scale(unit, means(comparison.workloads))
+    if shown.factor != overall.factor:
+        shown = in_unit_of(overall, means(workloads))
     # A difference that the answer names must be visible, and so must one that has a verdict.
     for finding in comparison.answer.findings:
         for named in (finding.result, finding.rival, *finding.named_costs, *finding.rival_costs):
@@ -150,7 +166,7 @@ def part_table(
         for part, head in heads.items()
         if part in columns
     ]
-    return [Matrix(title, comparison.policies, rows, note=note, files=METRIC_FILES)] if rows else []
+    return [Matrix(title, comparison.policies, rows, note=note)] if rows else []
 
 
 def metric_cell(
@@ -182,8 +198,10 @@ def metric_cell(
         typical = f"[{range_text(evidence.typical, difference.unit)}]"
     work_mark = UNEQUAL_WORK if is_marked_incomparable(comparison, row) else ""
     interval = range_text(evidence.typical, difference.unit) if evidence.typical else ""
-    hint = "; ".join(filter(None, [verdict, interval and f"95% CI: {interval}", _hint(row)]))
-    cell = Cell(own, between + work_mark, difference.verdict, hint, verdict, typical, interval=interval)
+    p_values = {label: "" if math.isnan(row[key]) else p_text(row[key]) for key, label in _P_VALUES.items()}
+    test = {"verdict": verdict, "95% CI": interval, **p_values, "note": str(row["note"])}
+    hint = "; ".join(f"{label}: {text}" for label, text in test.items() if text)
+    cell = Cell(own, between + work_mark, difference.verdict, hint, verdict, typical, interval=interval, test=test)
     # The interval of a resampled trace belongs to its own change.
     if evidence.is_resampled and evidence.typical and evidence.typical.is_relative == difference.change.is_relative:
         return replace(cell, typical="", with_interval=typical + work_mark)
@@ -222,12 +240,6 @@ def legends(comparison: Comparison, shown: Collection[tuple[str, MetricColumn]] 
     if reasons:
         texts.append(f"{UNEQUAL_WORK}\N{NO-BREAK SPACE}no win: {'; '.join(reasons)}")
     return texts
-
-
-def _hint(row: Mapping[str, Any]) -> str:
-    labels = {"p_typical": "unadjusted p", "p_holm": "Holm-adjusted p", "p_variants": "p among variants"}
-    parts = [f"{label}: {p_text(row[key])}" for key, label in labels.items() if not math.isnan(row[key])]
-    return "; ".join(filter(None, [*parts, str(row["note"])]))
 
 
 @dataclass(frozen=True)
@@ -285,7 +297,7 @@ def job_counts(comparison: Comparison) -> Matrix:
     is_mean = len(comparison.seeds) > 1 and len(comparison.of_whole_replays) < workloads
     if is_mean:
         corner += f" per {comparison.replicate_name}"
-    return Matrix("", heads, rows, corner, files=["summary.csv"])
+    return Matrix("", heads, rows, corner)
 
 
 def _total(comparison: Comparison, policy: str, metric: str) -> float:
@@ -345,14 +357,29 @@ def metric_rows(comparison: Comparison, workload: str) -> list[MetricRows]:
         before = metric
         rows = _rows(comparison, workload, (metric, part), shown)
         found.append(MetricRows(f"{title}{unit}{tested}", definition.meaning, rows))
-    above = ""
-    width = len(metric_headers(comparison))
-    for row in (row for one in found for row in one.rows):
-        note = row[-1] if len(row) == width else ""
-        if note and note == above:
-            row[-1] = "as above"
-        above = note
     return found
+
+
+def statistics_table(comparison: Comparison, title: str, corner: str, groups: Iterable[MetricRows]) -> Matrix:
+    """Join the rows of some metrics or workloads into one table, in which each row has its whole name."""
+    _, *headers = metric_headers(comparison)
+    rows = []
+    for group in groups:
+        for policy, *texts in group.rows:
+            texts += [""] * (len(headers) - len(texts))
+            rows.append((f"{group.title}: {policy}", [Cell(text) for text in texts]))
+    return Matrix(title, headers, rows, f"{corner}: policy")
+
+
+def tests_by_workload(comparison: Comparison) -> list[MetricRows]:
+    """Tabulate the test of the primary metric on each workload."""
+    column = comparison.answer.column
+    shown = column_scale(comparison, [column], comparison.workloads)
+    meaning = with_unit(column.title, shown.suffix.strip())
+    return [
+        MetricRows(title, meaning, _rows(comparison, workload, (column.metric, column.part), shown))
+        for workload, title in comparison.answer.workloads.items()
+    ]
 
 
 def _rows(comparison: Comparison, workload: str, key: tuple[str, str], shown: Scale) -> list[list[str]]:

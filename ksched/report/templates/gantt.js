@@ -18,12 +18,6 @@
     return `${value.toFixed(digits)} ${name}`;
   }
 
-  function decode(text) {
-    const binary = atob(text), bytes = new Uint8Array(binary.length);
-    for (let i = 0; i < bytes.length; i++) bytes[i] = binary.charCodeAt(i);
-    return new Response(new Response(bytes).body.pipeThrough(new DecompressionStream("deflate"))).json();
-  }
-
   // Give each pod the first free lane of its node. Return the end of the last pod.
   function assignLanes(run, nodes) {
     const laneEnds = nodes.map(() => []);
@@ -132,11 +126,13 @@
       this.redraw();
     }
 
+    // Step through the matches of the policy under study, and then through those of the other panel.
     nextMatch() {
-      const panel = this.panels.findLast(({ matches }) => matches?.size);
-      if (!panel) return;
-      const pods = [...panel.matches];
-      this.inspect(panel, pods[(pods.indexOf(panel.cursor) + 1) % pods.length]);
+      const stops = [...this.panels].reverse().flatMap((panel) => [...(panel.matches ?? [])].map((pod) => [panel, pod]));
+      if (!stops.length) return;
+      const current = stops.findIndex(([panel, pod]) => panel.cursor === pod);
+      this.panels.forEach((panel) => { panel.cursor = undefined; });
+      this.inspect(...stops[(current + 1) % stops.length]);
     }
 
     // Return whether the key has a meaning here.
@@ -235,7 +231,8 @@
       context.scale(ratio, ratio);
       context.font = "11px system-ui, sans-serif";
       context.textBaseline = "middle";
-      for (const [text, x, y, space] of labels) {
+      for (const [text, x, y, space, isDimmed] of labels) {
+        context.fillStyle = isDimmed ? ink : "black";  // the page shows through a dimmed bar
         if (context.measureText(text).width < space - 6) context.fillText(text, LEFT + x + 3, y);
       }
       context.fillStyle = ink;
@@ -265,9 +262,10 @@
           if (run.interrupted[i]) fill(INTERRUPTED, Math.max(x0, x1 - 3), x1, y0, y1);
           if (matches?.has(i)) highlighted.push([x0 - 1, x1 + 1, y0 - 1, y1 + 1]);
           if (i === cursor) inspected = [x0 - 2, x1 + 2, y0 - 2, y1 + 2];
+          const isDimmed = matches?.size > 0 && !matches.has(i) && i !== cursor;
           const left = Math.max(x0, 0), space = (Math.min(x1, width) - left) / ratio;
           if (y1 - y0 >= 10 * ratio && y1 <= height && space > 20) {
-            labels.push([this.data.jobs[job], left / ratio, (y0 + y1) / 2 / ratio, space]);
+            labels.push([this.data.jobs[job], left / ratio, (y0 + y1) / 2 / ratio, space, isDimmed]);
           }
         }
       }
@@ -298,7 +296,7 @@
 
   document.querySelectorAll(".gantt").forEach((figure) => {
     figure.closest("details").addEventListener("toggle", () => {
-      decode(figure.dataset.runs).then((data) => { figure.chart = new Gantt(figure, data); }).catch((error) => {
+      inflated(figure.dataset.runs).json().then((data) => { figure.chart = new Gantt(figure, data); }).catch((error) => {
         figure.textContent = "This chart cannot be drawn: " + error.message;
         console.error(error);
       });

@@ -99,10 +99,9 @@ def node_use(comparison: Comparison, workload: str, resource: str, balanced: Int
     if not len(nodes):
         return None
     timed = first.run.pending_time_meaningful
-    end = min(_end(one, resource, timed) for one in tables.values())
-    if balanced and timed:
-        end = max(_end(one, resource, timed) for one in tables.values())
-    elif "nodes" in comparison.question.topic.figures:
+    ends = [_end(one, resource, timed) for one in tables.values()]
+    end = max(ends) if timed else min(ends)
+    if not (balanced and timed) and "nodes" in comparison.question.topic.figures:
         end = window_end_us(first.replay) / 1e6 or end
     if not end > 0:
         return None

@@ -1,10 +1,13 @@
 """Any text can be put into a LaTeX table."""
 
+import re
 import subprocess
 
 import pytest
 
-from ksched.report.export.latex import UNICODE_MACRO, escape
+from ksched.report.export.latex import UNICODE_MACRO, escape, page_table
+from ksched.report.page.tables import Cell, Matrix
+from tests.unit.report.invented import invented
 
 
 @pytest.mark.parametrize(
@@ -35,3 +38,12 @@ def test_every_character_compiles_without_packages(tmp_path):
     )
     done = subprocess.run(["pdflatex", "-halt-on-error", "-draftmode", "a.tex"], cwd=tmp_path, capture_output=True)
     assert done.returncode == 0, done.stdout[-1000:]
+
+
+def test_columns_that_do_not_fit_a_page_continue_in_a_further_table():
+    policies = [f"policy{number}" for number in range(30)]
+    rows = [(f"row{row}", [Cell(f"v{row}x{column}") for column in range(30)]) for row in range(50)]
+    comparison = invented({"default": {"job_wait_mean": [1.0]}, "mine": {"job_wait_mean": [2.0]}})
+    text = page_table(comparison, Matrix("", policies, rows), "Waits", [])
+    assert sorted(re.findall(r"v\d+x\d+", text)) == sorted(cell.text for _, cells in rows for cell in cells)
+    assert text.count("Continued.") == text.count(r"\begin{table*}") - 1 > 1

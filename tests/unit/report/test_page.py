@@ -18,6 +18,7 @@ import pandas as pd
 import pytest
 from rich.console import Console
 
+import ksched
 from ksched.errors import InputError, PluginError
 from ksched.report import Comparison, all_metrics, charts, compare, comparison_table, open_results, plot, write_report
 from ksched.report.page import html
@@ -74,6 +75,27 @@ def test_exported_figures_fit_a_column_with_text_of_at_least_7_pt(written: Path)
         inches = 7 if path.stem == "causes" else 3.33  # its three panels of 15 rows are taller than a page
         assert (width, paper) == pytest.approx((inches * 72, inches * 72), abs=0.5), path.name
         assert min(map(float, re.findall(r'font-size="([\d.]+)px"', svg))) * width / units >= 7, path.name
+
+
+def saved_text(svg: str) -> str:
+    return " ".join(re.findall(r">([^<]+)<", svg)).lower()
+
+
+def test_each_saved_figure_names_the_baseline_and_its_metric(written: Path, figures: dict) -> None:
+    saved = {path.stem: saved_text(path.read_text()) for path in (written / "report/figures").glob("*.svg")}
+    saved |= {f"all/{figure.name}": saved_text(figure.svg(3.33)) for figure in figures[""]}
+    assert [name for name, text in saved.items() if not re.search(r"default(?!-)", text)] == []
+    assert all("mean job wait" in saved[name] for name in ("causes", "differences"))
+    assert all("scheduled pods" in saved[f"all/{name}"] for name in ("matrix", "ranks", "differences"))
+
+
+def test_the_map_of_the_nodes_lasts_until_the_slowest_policy_has_finished() -> None:
+    jobs = [{"submit": 0, "run": 600, "cpu": 1, "mem_gb": 1}]
+    nodes = [{"name": name, "cpu": 1, "mem_gb": 1, "speed": speed} for name, speed in (("slow", 1), ("fast", 4))]
+    result = ksched.evaluate(["mct", "FirstFit"], jobs, nodes=nodes, seed=[1], jobs=1, progress=False)
+    drawn = result.plot("nodes")
+    assert drawn.spec["spec"]["layer"][0]["encoding"]["x"]["scale"]["domain"] == pytest.approx([0, 10])
+    assert "continues" not in drawn.caption and "continues until 10.0 min" in result.plot("utilisation").caption
 
 
 def test_a_named_figure_has_a_legend_and_one_dash_pattern_per_policy(found: Comparison, tmp_path: Path) -> None:

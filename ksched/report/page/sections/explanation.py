@@ -19,8 +19,8 @@ from ksched.report.answer.record import MAX_NAMED_REGRESSIONS
 from ksched.report.answer.selection import costs_against
 from ksched.report.answer.sentences import costs_text
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure, Spec
-from ksched.report.charts.spec import Quantity, category, chart, mark, tooltip, with_note
-from ksched.report.page.numbers import NOTHING, capitalised, scale
+from ksched.report.charts.spec import Quantity, category, change_name, chart, mark, tooltip, with_note
+from ksched.report.page.numbers import NOTHING, Scale, capitalised, scale
 from ksched.report.page.overview import MAX_NAMED
 from ksched.report.page.record_check import record_sentences
 from ksched.report.page.sections.times import is_side_effect
@@ -156,7 +156,10 @@ def cause_section(comparison: Comparison, workload: str) -> Section | None:
     figures = []
     if len(parts):
         is_pooled = len(comparison.runs[workload][policy]) > 1
-        spec = with_note(_parts_chart(parts), _CAUSE_NOTE, _POOLED_NOTE if is_pooled else "")
+        (column,) = columns_of(comparison, [(metric, "")])
+        bars = _parts_chart(parts, column_scale(comparison, [column], [workload]))
+        subject = f"{capitalised(change_name(comparison, column))} to {policy}."
+        spec = with_note(bars, subject, _CAUSE_NOTE, _POOLED_NOTE if is_pooled else "")
         figures.append(Figure("causes", title, "Each panel sums to the difference of means.", spec))
     if not _explains_answer(comparison, workload, policy, metric):
         return Section("Which jobs wait more or less", [], (), figures, tables)
@@ -164,8 +167,7 @@ def cause_section(comparison: Comparison, workload: str) -> Section | None:
     return Section("Where the difference comes from", sentences, (), figures, tables, is_open=True)
 
 
-def _parts_chart(parts: pd.DataFrame) -> Spec:
-    shown = scale("s", float(parts["part_s"].abs().max()))
+def _parts_chart(parts: pd.DataFrame, shown: Scale) -> Spec:
     frame = pd.DataFrame(
         {
             "panel": [f"By {by}" for by in parts["by"]],

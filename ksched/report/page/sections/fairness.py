@@ -23,19 +23,13 @@ def classes_section(comparison: Comparison, workload: str) -> Section:
     """Compare waiting times by job class."""
     heads = {name: f"{name} jobs" for name in CLASSES}
     limits = f"Small: {CLASSES['small'].removesuffix(', over all pods of the job')}. Short: {CLASSES['short']}."
+    slowdown = "Mean slowdown (JCT over run time on the fastest node)"
     return Section(
         "Results by job class",
         sentences=losers(comparison, workload),
         tables=[
             *part_table(comparison, workload, WAITING, "Mean wait", heads),
-            *part_table(
-                comparison,
-                workload,
-                SLOWDOWN,
-                "Mean slowdown (JCT over nominal run time)",
-                heads,
-                limits,
-            ),
+            *part_table(comparison, workload, SLOWDOWN, slowdown, heads, limits),
         ],
     )
 
@@ -96,7 +90,7 @@ def _waits(comparison: Comparison, workload: str, by: str, names: list[str]) -> 
     note = "Mean over jobs; one that never started counts until the end of the run."
     if len(comparison.seeds) > 1 and workload not in comparison.of_whole_replays:
         note += f" Each {comparison.replicate_name} with jobs of the {by} counts equally."
-    return Matrix("Mean wait", comparison.policies, rows, corner=by, note=note, files=["summary.csv", "per_run.csv"])
+    return Matrix("Mean wait", comparison.policies, rows, corner=by, note=note)
 
 
 def _longest(comparison: Comparison, workload: str, by: str, names: list[str]) -> list[str]:

@@ -10,6 +10,7 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
+from ksched.question import MEAN_JCT, MEAN_WAIT
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.columns import columns_of
 from ksched.report.answer.differences import from_baseline
@@ -22,7 +23,7 @@ from ksched.report.data.measurements import kept
 from ksched.report.data.results import Run, RunTables
 from ksched.report.metrics.outcomes import job_seconds, job_wait_seconds, pending_seconds
 from ksched.report.page.numbers import Scale, capitalised, shared_scale
-from ksched.report.page.tables import Cell, Matrix, Section
+from ksched.report.page.tables import Cell, Matrix, Section, column_scale
 from ksched.report.views.series import points
 
 _MIN_SIDE_EFFECT = 0.01
@@ -34,11 +35,12 @@ def times_section(comparison: Comparison, workload: str) -> Section:
     if len(waits := _distribution(comparison, workload, _waits)):
         lowest = math.floor(min(90.0, float(waits["lo"].min())) / 10) * 10
         caption = "Pods that never started keep it below 100%. Band: range over replicates."
-        spec = _curves(comparison, waits, "Wait", "Pods", lowest)
+        spec = _curves(comparison, waits, _time(comparison, "Wait", MEAN_WAIT), "Pods", lowest)
         drawn.append(Figure("wait_cdf", "CDF of wait per pod", caption, spec))
-    for name, title, times in (("wait_tail", "job wait", _job_waits), ("completion_tail", "JCT", _completed)):
+    tails = (("wait_tail", "job wait", MEAN_WAIT, _job_waits), ("completion_tail", "JCT", MEAN_JCT, _completed))
+    for name, title, mean, times in tails:
         if len(tail := _distribution(comparison, workload, times)):
-            spec = _tail(comparison, tail, capitalised(title))
+            spec = _tail(comparison, tail, _time(comparison, capitalised(title), mean))
             drawn.append(Figure(name, f"Tail of {title}", "Logarithmic scales.", spec))
     return Section("Distribution of waits, and tails", figures=drawn)
 
@@ -48,7 +50,8 @@ def jct_section(comparison: Comparison, workload: str) -> Section | None:
     if not len(done := _distribution(comparison, workload, _jcts)):
         return None
     caption = "Services and unfinished jobs keep it below 100%. Band: range over replicates."
-    figure = Figure("jct_cdf", "CDF of JCT", caption, _curves(comparison, done, "JCT", "Jobs", 0))
+    spec = _curves(comparison, done, _time(comparison, "JCT", MEAN_JCT), "Jobs", 0)
+    figure = Figure("jct_cdf", "CDF of JCT", caption, spec)
     columns = columns_of(comparison, [(f"job_completion_{name}", "") for name in ("mean", "p50", "p99")])
     differences = [from_baseline(comparison, p, workload, c) for p in comparison.policies[1:] for c in columns]
     is_open = any(one and is_side_effect(one, one.other_value) for one in differences)
@@ -61,15 +64,22 @@ def is_side_effect(difference: Difference, jct_s: float) -> bool:
     return not (difference.is_noise or is_small)
 
 
-def _tail(comparison: Comparison, frame: pd.DataFrame, across: str) -> dict[str, Any]:
+def _time(comparison: Comparison, name: str, mean: str) -> Quantity:
+    """Describe a time axis in the unit that the tables give to the metric ``mean``."""
+    (column,) = columns_of(comparison, [(mean, "")])
+    shown = column_scale(comparison, [column], comparison.workloads)
+    return Quantity("time", name, "s", shown.factor, shown.suffix.strip())
+
+
+def _tail(comparison: Comparison, frame: pd.DataFrame, time: Quantity) -> dict[str, Any]:
     """Draw the mean share of the jobs beyond each time, down to the last job."""
-    frame = frame[["policy", "seconds"]].assign(share=100 - frame["share"]).query("share > 1e-9")
+    frame = frame[["policy"]].assign(time=frame["seconds"] / time.factor, share=100 - frame["share"])
+    frame = frame.query("share > 1e-9")
     # Zero waits would stretch the flat start of the curves over most of the axis.
     has_fallen = frame["share"] < 0.95 * frame.groupby("policy")["share"].transform("max")
     if has_fallen.any():
-        frame = frame[frame["seconds"] >= frame.loc[has_fallen, "seconds"].min() / 10]
+        frame = frame[frame["time"] >= frame.loc[has_fallen, "time"].min() / 10]
     decades = [10.0**power for power in range(math.floor(math.log10(frame["share"].min())), 3)]
-    time = Quantity("seconds", across, "s")
     share = Quantity("share", "Jobs that take longer", "%")
     x = time.channel(**_log_time(frame))
     y = share.channel(scale={"type": "log"}, axis={"format": "~r", "values": decades})
@@ -79,16 +89,16 @@ def _tail(comparison: Comparison, frame: pd.DataFrame, across: str) -> dict[str,
 
 
 def _log_time(frame: pd.DataFrame) -> dict[str, Any]:
-    first, last = (math.log10(frame["seconds"].agg(end)) for end in ("min", "max"))
+    first, last = (math.log10(frame["time"].agg(end)) for end in ("min", "max"))
     decades = [10.0**power for power in range(math.floor(first), math.ceil(last) + 1)]
     ticks = decades if last - first > 2.5 else [step * decade for decade in decades for step in (1, 2, 5)]
     axis = {"grid": False, "format": ",~r", "values": ticks, "labelFlush": False}
     return {"scale": {"type": "log", "nice": False}, "axis": axis}
 
 
-def _curves(comparison: Comparison, frame: pd.DataFrame, across: str, up: str, lowest: int) -> dict[str, Any]:
+def _curves(comparison: Comparison, frame: pd.DataFrame, x: Quantity, up: str, lowest: int) -> dict[str, Any]:
     """Draw the mean over seeds as a line and their range as a band."""
-    x = Quantity("seconds", across, "s")
+    frame = frame.drop(columns="seconds").assign(time=frame["seconds"] / x.factor)
     y = Quantity("share", up, "%")
     extent = {"scale": {"domain": [lowest, 100]}}
     return chart(frame, policy_lines(comparison, frame, x, y, x_options=_log_time(frame), y_options=extent), 230)

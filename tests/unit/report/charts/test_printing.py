@@ -1,13 +1,12 @@
-"""The layout of charts for a paper, with a renderer whose sizes can be computed by hand. Sizes are in points."""
+"""The layout of charts for a paper. Sizes are in points."""
 
 import json
-import math
 import re
 
 import pytest
 
 from ksched.errors import InputError
-from ksched.report.charts.printing import check_width, render_for_print
+from ksched.report.charts.printing import check_width, for_print, sized
 
 PAGE_HEIGHT = 540
 NUMBER_LABELS = 22
@@ -21,26 +20,13 @@ def chart(panels, height=200, y=None, **view):
 
 
 class Printed:
-    """Renders each panel with a ``gap`` beside it and 30 points below it, and at least ``least`` points wide."""
-
-    def __init__(self, spec, inches=4, gap=20, least=0):
-        self.renders = 0
-
-        def render(sent):
-            self.renders += 1
-            self.spec = sent
-            views = sent.get("concat") or [sent["spec"]] * len(sent["facet"]["sort"])
-            self.columns = sent["columns"]
-            self.panel_width = views[0]["width"]
-            self.panel_height = views[0]["height"]
-            self.drawn = max(self.columns * (self.panel_width + gap), least)
-            height = math.ceil(len(views) / self.columns) * (self.panel_height + 30)
-            return f'<svg width="{self.drawn}" height="{height}" viewBox="0 0 1 1"><rect width="{self.drawn}"/></svg>'
-
-        svg = render_for_print(spec, inches, render)
-        self.width, self.height, _, _, box_width, _, background = map(float, re.findall(r"[\d.]+", svg))
-        self.scale = self.width / box_width
-        assert background == box_width >= self.drawn
+    def __init__(self, spec, inches=4):
+        self.spec = for_print(spec, inches)
+        view = self.spec.get("spec") or self.spec["concat"][0]
+        self.width = self.spec["usermeta"]["width"]
+        self.columns = self.spec["columns"]
+        self.panel_width = view["width"]
+        self.panel_height = view["height"]
 
 
 def test_the_limits_of_the_width_are_allowed():
@@ -52,13 +38,17 @@ def test_the_limits_of_the_width_are_allowed():
 
 
 @pytest.mark.parametrize(("inches", "panels", "columns"), [(4, 2, 1), (7, 2, 2), (7, 4, 3)])
-@pytest.mark.parametrize("is_concatenated", [False, True])
-def test_panels_share_the_width_beside_the_labels(inches, panels, columns, is_concatenated):
-    spec = {"columns": 9, "concat": [chart(1)["spec"]] * panels} if is_concatenated else chart(panels)
+@pytest.mark.parametrize("has_own_axes", [False, True])
+def test_panels_share_the_width_beside_the_labels(inches, panels, columns, has_own_axes):
+    spec = {"columns": 9, "concat": [chart(1)["spec"]] * panels} if has_own_axes else chart(panels)
     printed = Printed(spec, inches)
-    assert (printed.width, printed.scale, printed.renders) == (72 * inches, 1, 1)
-    assert (printed.columns, printed.panel_height) == (columns, 110)
-    assert printed.panel_width == round((72 * inches - NUMBER_LABELS) / columns - 20)
+    assert (printed.width, printed.columns, printed.panel_height) == (72 * inches, columns, 110)
+    labels = NUMBER_LABELS * (columns if has_own_axes else 1)
+    assert printed.panel_width == round((72 * inches - labels) / columns - 20)
+
+
+def test_a_plot_is_as_wide_as_the_texts_in_it():
+    assert Printed(chart(1) | {"usermeta": {"characters": 100}}).panel_width == 440
 
 
 @pytest.mark.parametrize(("label", "points"), [("x" * 15, 66), ("x" * 90, 144)])
@@ -69,49 +59,51 @@ def test_the_longest_row_label_gets_at_most_half_the_width(label, points):
 
 
 @pytest.mark.parametrize(
-    ("sizes", "width", "scale", "renders"),
+    ("drawn", "printed"),
     [
-        ({"least": 320}, 288, 0.9, 1),  # text of 7.2 pt
-        ({"gap": 120}, 288, 1, 2),
-        ({"least": 400}, 360, 0.9, 2),
+        ((200, 100), (288, 100, 288)),
+        ((320, 100), (288, 90, 320)),  # text of 7.2 pt
+        ((400, 100), (360, 90, 400)),
+        ((288, 1080), (144, PAGE_HEIGHT, 288)),
     ],
 )
-def test_a_wide_chart_is_scaled_then_narrowed_and_then_exceeds_the_width(sizes, width, scale, renders):
-    printed = Printed(chart(1), **sizes)
-    assert (printed.width, printed.scale, printed.renders) == pytest.approx((width, scale, renders))
+def test_a_large_chart_is_scaled_and_then_exceeds_the_width_but_never_the_page(drawn, printed):
+    svg = '<svg width="{0}" height="{1}" viewBox="0 0 1 1"><rect width="{0}"/></svg>'.format(*drawn)
+    svg = sized(svg, **for_print(chart(1), 4)["usermeta"])
+    width, height, _, _, box_width, _, background = map(float, re.findall(r"[\d.]+", svg))
+    assert (width, height, box_width) == pytest.approx(printed)
+    assert background == box_width
 
 
 @pytest.mark.parametrize(
     ("panels", "rows", "width", "columns", "panel_height"),
     [
-        (7, 0, 288, 1, 47),
-        (8, 0, 288, 2, 104),
-        (7, 6, 288, 2, 104),  # six labels need 54 points
-        (20, 0, 504, 3, 47),
-        (28, 0, 504, 4, 47),
+        (7, 0, 288, 1, 54),
+        (8, 0, 288, 2, 108),
+        (7, 7, 288, 2, 108),  # seven labels need 63 points
+        (20, 0, 504, 3, 54),
+        (28, 0, 504, 4, 54),
+        (40, 0, 504, 4, 45),  # it fits no page
     ],
 )
 def test_a_tall_chart_gets_lower_panels_then_columns_and_then_the_page(panels, rows, width, columns, panel_height):
+    """Of 540 points, the axis and the margins take 30, and each row's title and gap 19."""
     printed = Printed(chart(panels, y={"sort": ["label"] * rows}))
-    assert (printed.width, printed.columns, printed.scale, printed.renders) == (width, columns, 1, 2)
-    assert printed.panel_height == pytest.approx(panel_height, abs=1)
-    assert printed.height <= PAGE_HEIGHT
+    assert (printed.width, printed.columns, printed.panel_height) == (width, columns, panel_height)
+
+
+def test_axes_notes_and_legends_take_from_the_height_of_the_panels():
+    colour = {"legend": {"columns": 9}, "scale": {"domain": ["x" * 50, "y"]}}
+    with_legend = chart(5, layer=[{"encoding": {"color": colour}}])
+    with_note = chart(5) | {"title": {"text": ["word " * 20]}}
+    with_axes = chart(5) | {"resolve": {"scale": {"x": "independent"}}}
+    heights = [Printed(spec).panel_height for spec in (chart(5), with_legend, with_note, with_axes)]
+    assert heights == [83, 79, 79, 72]
 
 
 def test_panels_grow_no_higher_than_usual_and_long_labels_allow_fewer_columns():
-    assert Printed(chart(8, height=100)).panel_height == 55
+    assert Printed(chart(2, height=100)).panel_height == 55
     assert Printed(chart(28, y={"sort": ["x" * 20]})).columns == 504 // (88 + 60)
-
-
-def test_narrower_columns_are_narrowed_again_if_their_labels_are_wide():
-    printed = Printed(chart(8), gap=80)
-    assert (printed.columns, printed.panel_width, printed.scale) == (2, 144 - 80, 1)
-
-
-def test_a_chart_that_fits_no_page_is_scaled_to_its_height():
-    printed = Printed(chart(40))
-    assert (printed.columns, printed.panel_height, printed.height) == (4, 45, PAGE_HEIGHT)
-    assert printed.scale == pytest.approx(PAGE_HEIGHT / (10 * 75))
 
 
 @pytest.mark.parametrize(

@@ -2,14 +2,17 @@
 
 import io
 import json
+from types import SimpleNamespace
 
 import pandas as pd
 import pytest
 
-from ksched.report.charts import all_figures, by_policy, curves
+from ksched.report.charts import all_figures, by_policy, curves, heat_maps
+from ksched.report.charts.figure import VERDICT_COLOURS
 from ksched.report.charts.spec import Quantity, policy_lines, time_axis, tooltip
 from ksched.report.charts.sweep import _x_encoding
 from ksched.report.page.sections.fairness import shares_figure
+from ksched.report.page.summary_table import summary_table
 from ksched.report.page.tables import policy_table
 from tests.unit.report.invented import invented
 
@@ -57,7 +60,7 @@ def test_a_curve_over_time_shows_the_faults_up_to_its_end(found_small, panels):
     assert '"begin": 2.0, "end": 10.0' in json.dumps(figure.spec)
 
     lines = frame.assign(resource="cpu", imbalance=1, imbalance_lo=1, imbalance_hi=1)
-    figure = curves.progress(found_small, lines, "imbalance", True, marks)
+    figure = curves.progress(found_small, "demo", lines, "imbalance", marks)
     assert data_of(figure)["x"].tolist() == [0, 10]
     assert '"begin": 2.0, "end": 10.0' in json.dumps(figure.spec)
 
@@ -110,3 +113,26 @@ def test_shares_have_the_unit_of_their_last_time():
 def test_swept_values_are_shown_with_the_digits_of_the_longest():
     _, swept = _x_encoding("weight", "", [1, 1.25])
     assert swept.texts(pd.DataFrame({"x": [1.25]})) == ["1.25"]
+
+
+def test_a_metric_has_one_unit_in_all_rows_of_its_table_and_in_its_figures():
+    """The baseline's zeros leave no ratio, so the changes are times too."""
+    waits = {"short": [90.0, 100.0], "long": [20_000.0, 30_000.0]}
+    values = {name: {"default": {WAIT: [0.0, 0.0]}, "mine": {WAIT: seeds}} for name, seeds in waits.items()}
+    comparison = invented(values)
+    table = summary_table(comparison, [(name, comparison.answer.column) for name in waits])
+    assert [cells[1].text for _, cells in table.rows] == ["1.58 min", "416.7 min"]
+    drawn = data_of(by_policy.over_workloads(comparison)[0])
+    assert drawn["panel"].tolist() == ["short (min)", "long (min)"]
+    assert drawn["diff"].tolist() == pytest.approx([95 / 60, 25_000 / 60], rel=1e-4)
+    assert data_of(heat_maps.matrix(comparison)[0])["text"].tolist() == [cells[1].small for _, cells in table.rows]
+
+
+def test_each_verdict_has_its_own_marker():
+    assert len(set(by_policy._SHAPES.values())) == len(by_policy._SHAPES) == len(VERDICT_COLOURS)
+
+
+@pytest.mark.parametrize(("end_s", "is_said"), [(4920, True), (6700, False)])
+def test_a_time_axis_that_ends_before_a_run_says_so(end_s, is_said):
+    runs = [SimpleNamespace(t_end_us=seconds * 10**6) for seconds in (4950, 6750)]
+    assert curves.early_end(runs, end_s) == " The longest run continues until 112.5 min." * is_said
