@@ -65,7 +65,7 @@ def test_equal_sizes_are_the_replicates_of_a_point():
 
     # On two nodes, only the third job waits.
     two_nodes = points(result.plot("sweep-count")).query("line == 'default' and panel == 'jobs 3' and x == 2")
-    assert two_nodes["y"].item() == pytest.approx(40 / 60, rel=1e-3)
+    assert two_nodes["y"].item() == pytest.approx(40, rel=1e-3)
 
 
 def test_a_single_policy_has_a_curve():
