@@ -45,7 +45,7 @@ _SHAPES = {
     "exploratory": "diamond",
     "equal": "square",
     "incomparable": "cross",
-    "trade-off": "cross",
+    "trade-off": "M-1,-1H1L-1,1H1Z",  # an hourglass
 }
 _RESULTS = VERDICT_NAMES | {"undecided": "no verdict"}  # not significant, or with an objection
 MAX_PANELS = 36
