@@ -99,7 +99,7 @@ ALSO_TESTED_IN = {
     "ksched/live/kubectl.py": ["tests/e2e/test_record_cli.py", "tests/e2e/test_snapshot_cli.py"],
     "ksched/live/recorder.py": ["tests/e2e/test_record_cli.py"],
     "ksched/question.py": ["tests/e2e/test_primary_metric.py", *PREMISES],
-    "ksched/report/analysis/eligibility.py": UNEARNED_WINS,
+    "ksched/report/analysis/judge.py": UNEARNED_WINS,
     "ksched/report/analysis/estimates.py": UNEARNED_WINS,
     "ksched/report/analysis/preferences.py": ["tests/unit/traces/test_preferences.py", *UNEARNED_WINS],
     "ksched/report/analysis/idling.py": PREMISES,

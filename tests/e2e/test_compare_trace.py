@@ -389,7 +389,7 @@ def test_one_replay_has_the_values_of_the_replay_that_periods_divide(single_repl
 def test_a_policy_that_needs_time_limits_names_the_alternatives(cli):
     done = cli("compare", "jobs", "--policy", "shortest-first")
     assert done.code == 2
-    assert "shortest-oracle" in done.err and "estimates: history" in done.err
+    assert "shortest-oracle" in done.err and "estimates=history" in done.err
 
 
 def test_one_run_is_counted_in_the_singular():

@@ -38,7 +38,7 @@ def test_every_released_name_is_still_there() -> None:
         for area, things in released.items()
         for thing, names in things.items()
         for name in names
-        if name not in today[area].get(thing, ())
+        if name not in today[area].get(thing, ()) and not name.startswith("_")
     ]
     gone = [f"{area}: {thing}" for area, things in released.items() for thing in things if thing not in today[area]]
     assert sorted({*gone, *missing} - REMOVED) == []

@@ -160,7 +160,8 @@ def _simulated_life(run: RecordedRun, spec: RunSpec, pods: Sequence[TableRow], r
     times = {pod[column] for pod in pods for column in _TIMES if pod.get(column) is not None}
     run_end_us = run.facts["t_end_us"]
     end_us = max(_last_event_us(pod, run_end_us) for pod in pods)
-    choices, checked = RecordedChoices.read(run.folder), 0
+    choices = RecordedChoices.of(run)
+    checked = 0
     stop_us = end_us - choices.offset_us
 
     def check(decision: Decision) -> None:

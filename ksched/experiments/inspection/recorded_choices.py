@@ -102,14 +102,20 @@ class RecordedChoices:
         """Those whose ``seq`` is in the window."""
 
     @classmethod
-    def read(cls, folder: Path, *, is_stored: bool = True) -> RecordedChoices:
-        """Open the table ``decisions`` of a run's folder, if it ``is_stored``. InputError if it cannot be read."""
-        choices = cls(
-            {name: [] for name in RecordedChoice._fields}, str(folder / "decisions.parquet"), _clock_offset(folder)
-        )
-        if not is_stored:
-            return choices
+    def of(cls, run: RecordedRun) -> RecordedChoices:
+        """Open the decisions of a run, stored or recovered. Raise InputError if they cannot be read."""
+        columns: dict[str, list[Any]] = {name: [] for name in RecordedChoice._fields}
+        choices = cls(columns, str(run.folder / "decisions.parquet"), _clock_offset(run.folder))
+        if run.recalled is not None:
+            table = run.recalled.select(["seq", *RecordedChoice._fields, *_MEASURES, "count"]).combine_chunks()
+            choices._group = lambda index: table
+            choices.total = pc.sum(table["count"]).as_py() or 0
+            choices.is_counted = True
+        elif not run.omits_decisions:
+            choices._open(run.folder)
+        return choices
 
+    def _open(self, folder: Path) -> None:
         @lru_cache(maxsize=1)
         def group(index: int) -> pa.Table:
             with open_table(folder, "decisions") as file:
@@ -119,22 +125,11 @@ class RecordedChoices:
 
         with open_table(folder, "decisions") as file:
             stored = file.metadata
-            choices.is_counted = "count" in file.schema_arrow.names
+            self.is_counted = "count" in file.schema_arrow.names
             if stored.num_rows:
-                choices._group = group
-                choices._starts = [stored.row_group(i).column(0).statistics.min for i in range(stored.num_row_groups)]
-                choices.total = pc.sum(file.read(["count"])["count"]).as_py() if choices.is_counted else stored.num_rows
-        return choices
-
-    @classmethod
-    def of(cls, run: RecordedRun) -> RecordedChoices:
-        """Open the decisions of a run, stored or recovered."""
-        choices = cls.read(run.folder, is_stored=run.recalled is None and not run.omits_decisions)
-        if run.recalled is not None:
-            table = run.recalled.select(["seq", *RecordedChoice._fields, *_MEASURES, "count"]).combine_chunks()
-            choices._group = lambda index: table
-            choices.total, choices.is_counted = pc.sum(table["count"]).as_py() or 0, True
-        return choices
+                self._group = group
+                self._starts = [stored.row_group(i).column(0).statistics.min for i in range(stored.num_row_groups)]
+                self.total = pc.sum(file.read(["count"])["count"]).as_py() if self.is_counted else stored.num_rows
 
     def _groups(self, first: int = 0) -> Iterator[pa.Table]:
         return map(self._group, range(first, len(self._starts) if self.total else 0))

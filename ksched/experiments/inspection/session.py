@@ -443,7 +443,7 @@ def session_of(run: RecordedRun, spec: RunSpec) -> RunSession:
     """Start a stored run again from its inputs. The session checks that it takes the stored course."""
     if run.omits_decisions:
         return RunSession(spec, None, change_notes(run, spec), schedule_of=run)
-    return RunSession(spec, RecordedChoices.read(run.folder), change_notes(run, spec))
+    return RunSession(spec, RecordedChoices.of(run), change_notes(run, spec))
 
 
 def start_trace(

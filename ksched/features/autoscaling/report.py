@@ -95,9 +95,11 @@ def node_hours(run: RunTables) -> float:
 def nodes_mean(run: RunTables) -> float:
     """Time-averaged number of the nodes that node-hours count, over the time of `nodes_in_use_mean`."""
     costs = _counted_nodes(run)
+    if costs is None:
+        return math.nan
     periods = state_periods(run)
     duration_us = sum(end - begin for begin, end in periods)
-    if costs is None or not duration_us:
+    if not duration_us:
         return math.nan
     is_kept = costs["t_to_us"] >= run.run.t_end_us
     released = costs["t_to_us"].mask(is_kept, periods[-1][1])

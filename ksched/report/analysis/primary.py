@@ -228,7 +228,8 @@ def find_name(text: str, known: Mapping[str, Metric], *, where: str) -> Key:
             metric = spoken[plain_name(name)]
             _check_part(metric, part.strip(), known[metric].parts, where)
             return metric, part.strip()
-    guess = nearest(plain_name(text), spoken)
+    prefixes = [name for name in known if plain_name(text).startswith(f"{name}_")]
+    guess = nearest(plain_name(text), spoken) or max(prefixes, key=len, default=None)
     hint = f"did you mean {spoken[guess]!r}?" if guess else f"metrics: {', '.join(known)}"
     raise InputError(f"there is no metric {text!r}", where=where, hint=hint)
 

@@ -9,5 +9,6 @@
 - ``grid_estimates.py``: the one difference over all workloads, and the policies that lead.
 - ``crossings.py``: where a swept policy crosses the baseline.
 - ``assumptions.py``: what the runs took for granted.
+- ``validity.py``: the warnings.
 - ``leaders.py``: which policies may win, and their ranks over many workloads.
 """

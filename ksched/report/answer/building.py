@@ -256,7 +256,7 @@ def _is_baseline_best(comparison: Comparison, column: MetricColumn) -> bool:
             # A policy is ahead unless it is barred, and the baseline only if it is not.
             if (gain > 0) == result.is_comparable and not result.is_zero:
                 return False
-            if result.bar and isinstance(result.bar.gap, Conflict):
+            if gap_between(comparison, baseline, policy, workload, None):
                 return False
             if _opposite(comparison, result) or _contrary_bill(comparison, result):
                 return False

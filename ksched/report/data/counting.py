@@ -218,11 +218,13 @@ def arrival_window(run: RunTables) -> list[Period]:
 
 
 def state_periods(run: RunTables) -> list[Period]:
-    """Return the periods over which a state is averaged: the arrival window, or else the end of the run."""
+    """Return the periods over which a state is averaged. After a start-up, only the last state counts."""
     window = arrival_window(run)
     if window or run.run.replicate:
         return window
-    return [(run.run.t_end_us, run.run.t_end_us + 1)]
+    if timeline_of(run).is_start_up:
+        return [(run.run.t_end_us, run.run.t_end_us + 1)]
+    return planned_periods(run.run)
 
 
 def arrival_periods(run: RunTables) -> list[Period]:

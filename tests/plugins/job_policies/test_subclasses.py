@@ -35,7 +35,7 @@ def replay(folder, policy, jobs=THREE, cores=1):
         {"t_submit": submit * S, "run_us": run * S, "cpu_milli": 1e3 * sum(size or [1])} for submit, run, *size in jobs
     ]
     make_trace(folder, pods, [{"cpu_milli": 1e3 * cores}])
-    options = {"mode": "timestamp", "expand": "pods", "estimates": "run-time"}
+    options = {"mode": "timestamp", "expand": "pods", "estimates": "run-time", "decisions": "all"}
     return run_one(folder, options, policy=policy, cluster={"faults": {"checkpoints": [{"every": 0}]}})
 
 

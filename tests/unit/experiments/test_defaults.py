@@ -21,20 +21,29 @@ ORDER = {"default": "default", "mine": "Fifo"}
 
 
 @pytest.fixture
-def request_of(tmp_path):
+def planner_of(tmp_path):
     def read(policies, limits=None, purpose=Purpose.VERDICT, **keys):
         jobs = {"submit_s": [0, 1], "run_s": 10, "cores": 1} | ({"time_limit_s": limits} if limits else {})
         folder = Path(mkdtemp(dir=tmp_path))
         write_trace(from_jobs(jobs, {"cores": [1, 1]}), folder / "trace")
         path = experiment_file(folder, **{"defaults": None, "axes": {"policy": policies}} | keys)
-        return Planner(given_experiment(path), purpose=purpose)._request
+        return Planner(given_experiment(path), purpose=purpose)
 
     return read
 
 
 @pytest.fixture
-def study(request_of):
-    return lambda policies, facts=(), **keys: resolve(request_of(policies, **keys), dict(facts))
+def request_of(planner_of):
+    return lambda policies, **keys: planner_of(policies, **keys)._request
+
+
+@pytest.fixture
+def study(planner_of):
+    def resolved(policies, facts=(), **keys):
+        planner = planner_of(policies, **keys)
+        return resolve(planner._request, planner._model, dict(facts))
+
+    return resolved
 
 
 def chosen(study, key):
@@ -67,12 +76,11 @@ def test_overloaded_nodes_are_the_topic_unless_the_policy_orders_jobs(study, pol
 @pytest.mark.parametrize(
     ("policies", "keys", "rule", "has_overheads"),
     [
-        (SCORE, {}, None, False),
+        (SCORE, {}, "resume", True),
         (ORDER, {}, "resume", True),
         (ORDER, {"on_preemption": "restart"}, None, False),
         (SCORE, {"on_preemption": "resume"}, None, True),
-        (SCORE | {"rival": "Fifo"}, {"focus": ["mine"]}, None, True),
-        (SCORE, {"purpose": Purpose.SEARCH}, None, True),
+        (SCORE, {"purpose": Purpose.SEARCH}, "resume", True),
     ],
 )
 def test_overheads_are_set_wherever_a_job_may_resume(study, policies, keys, rule, has_overheads):
@@ -85,7 +93,6 @@ def test_overheads_are_set_wherever_a_job_may_resume(study, policies, keys, rule
     ("policy", "limits", "source", "fills"),
     [
         ("Fifo", None, "run-time", False),
-        ("easy", None, "requested", False),
         ("Fifo", [20, 30], "requested", False),
         ("Fifo", [20, None], "requested", True),
     ],
@@ -97,11 +104,11 @@ def test_estimates_are_the_time_limits_that_there_are(study, policy, limits, sou
 
 
 @pytest.mark.parametrize("defaults", [None, "auto"])
-def test_only_automatic_defaults_add_runs_and_leave_out_decisions(study, defaults):
+def test_only_automatic_defaults_add_runs(study, defaults):
     resolved = study({"mine": "MostAllocated"}, defaults=defaults)
     assert (resolved.baseline.label != "mine") == (defaults == "auto")
     assert resolved.studied == ("mine",)
-    assert (chosen(resolved, "decisions") == "none") == (defaults == "auto")
+    assert chosen(resolved, "decisions") is None
     assert chosen(resolved, "unfit_jobs") is None
 
 

@@ -6,6 +6,7 @@ import json
 import os
 import sys
 from contextlib import nullcontext
+from types import SimpleNamespace
 
 import pyarrow as pa
 import pytest
@@ -72,8 +73,8 @@ def test_a_claim_clears_what_a_dead_process_left(tmp_path):
 
 def test_kept_runs_follow_a_renamed_axis_value(tmp_path):
     store = open_store(tmp_path / "r")
-    store.commit("aa", {"run_id": "aa", "axes": {"policy": "old"}}, TABLE)
-    store.relabel("aa", {"policy": "new"})
+    store.commit("aa", {"run_id": "aa", "axes": {"policy": "old"}, "config": {}}, TABLE)
+    store.relabel(SimpleNamespace(run_id="aa", axes={"policy": "new"}, trace={}, config={}))
     assert json.loads((store.root / "runs/aa/run.json").read_text())["axes"] == {"policy": "new"}
     assert store.state("aa") == "done"
 

@@ -177,7 +177,7 @@ BY_HAND = [
     (scaled, "cost", 6 * 2 + 2 * 5),
     (scaled, "cost_per_finished_pod", 22 / 3),
     (scaled, "node_hours", 6 + 2),
-    (scaled, "nodes_mean", 8 / 6),
+    (scaled, "nodes_mean", 6 / 4),
     (scaled, "lost_pods", 4),
     (scaled, "wasted_work.cpu", 2 + 1 + 2 + 1),
     (scaled, "failed_pods", 1),

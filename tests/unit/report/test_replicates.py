@@ -10,7 +10,7 @@ import numpy as np
 import pytest
 
 from ksched.report import Comparison, Results, Run, RunTables, all_metrics, compare, write_report
-from ksched.report.analysis.diagnosis import Refusals, workload_profile
+from ksched.report.analysis.diagnosis import workload_profile
 from ksched.report.answer import validity
 from ksched.report.answer.record import MetricColumn
 from ksched.report.export.latex import main_table
@@ -120,11 +120,3 @@ def test_the_latex_table_is_escaped(windows: Comparison) -> None:
     assert text.isascii() and r"& {my\_policy} &" in text and "{1.33 s}" in text
     assert text.count("%") - text.count(r"\%") == sum(line.startswith("% ") for line in text.splitlines())
     assert text.count("{") == text.count("}")
-
-
-@pytest.mark.parametrize(("counted", "expected"), [({}, 6), ({"count": [1, 10]}, 42)])
-def test_rejections_include_counted_repeats(counted: dict, expected: int) -> None:
-    rejections = [[{"plugin": "Fit", "reason": "cpu", "nodes": nodes}] for nodes in (2, 4)]
-    refusals = Refusals()
-    refusals.add(small_run([], end_us=1, decisions={"evaluated": [2, 4], "rejections": rejections, **counted}))
-    assert (refusals.nodes, refusals.counts) == (4, {("Fit", "cpu"): expected})

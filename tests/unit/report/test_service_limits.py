@@ -21,7 +21,9 @@ def records(replicates):
     for seed, outages in enumerate(replicates):
         for by_seed, column in ((own, 1), (baseline, 2)):
             seconds = {"": 0} | {outage[0]: outage[column] for outage in outages}
-            by_seed[str(seed)] = Measures(readings={f"risk_limits.{OUTAGE}": Reading(seconds, allowance=60)})
+            by_seed[str(seed)] = Measures(
+                readings={"risk_limits.service_outage": Reading({}), f"risk_limits.{OUTAGE}": Reading(seconds, 60)}
+            )
     return Record(own), Record(baseline)
 
 
