@@ -10,7 +10,7 @@ axes:
       score: {ExpectedWaste: 1}
       args: {ExpectedWaste: {arrivals: "${arrivals}", hostShare: "${hostShare}", scarcity: "${scarcity}"}}
   trace:
-    default: {name: "openb:default", replay: &replay {decisions: none, batch: 100}}
+    default: {name: "openb:default", replay: &replay {batch: 100}}
     cpu250: {name: "openb:cpu250", replay: *replay}
     gpushare60: {name: "openb:gpushare60", replay: *replay}
     gpuspec25: {name: "openb:gpuspec25", replay: *replay}

@@ -33,4 +33,4 @@ trace:
   replicates: {draws: 8}
   # Bare pods, to be quick. With `expand: workloads` the same pods come as Jobs and Deployments, through the controllers.
   # No row is stored per scheduling attempt; `ksched explain` and `ksched diff` simulate a run again.
-  replay: {mode: timestamp, expand: pods, decisions: none}
+  replay: {mode: timestamp, expand: pods}

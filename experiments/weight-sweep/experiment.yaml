@@ -29,4 +29,4 @@ policy:
 trace:
   path: ../../traces/quickstart
   # No row is stored per scheduling attempt, which makes the runs faster.
-  replay: {mode: timestamp, expand: pods, decisions: none}
+  replay: {mode: timestamp, expand: pods}

@@ -47,7 +47,8 @@ def load_summary(directory: Path) -> Printed | None:
 
 def is_cacheable(experiment: Mapping[str, Any]) -> bool:
     """Test whether the report of an experiment depends on nothing but its results and ksched."""
-    has_own_metrics = experiment.get("metrics") or any(":" in str(name) for name in experiment.get("primary") or ())
+    names = (name for key in ("primary", "limits", "risk_limits") for name in experiment.get(key) or ())
+    has_own_metrics = experiment.get("metrics") or any(":" in str(name) for name in names)
     return not has_own_metrics and not installed(ENTRY_POINT_GROUP)
 
 

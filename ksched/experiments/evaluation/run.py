@@ -162,7 +162,8 @@ def why_no_verdict(plan: Plan, metrics: NamedMetrics) -> str:
         return NEEDS_DAYS if plan.traits.signals else NEEDS_DRAWS
     primary = [metrics.known[name.partition(".")[0]] for name in metrics.names]
     has_periods = kinds in ({PERIOD}, {SEPARATE_PERIOD})
-    if has_periods and (untested := untested_by_periods(primary, replicates[0]["kind"])):
+    # Only its runs show whether a user's metric is a mean over jobs.
+    if has_periods and (untested := untested_by_periods(filter(is_shipped, primary), replicates[0]["kind"])):
         return untested
     count = len(seeds) - any("resampled" in one or one.get("kind") == SEPARATE_PERIOD for one in replicates)
     tests = len(primary) or (1 if kinds == {SEPARATE_PERIOD} else USUAL_TESTS)

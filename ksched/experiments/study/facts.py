@@ -47,6 +47,7 @@ class Fact(Enum):
     MOVES = "how many pods the policy and its rival move"
     MATCHED_MOVES = "how much of an equal budget of moves the rival spends"
     OTHERS_WAIT = "whether jobs wait under any policy"
+    JOB_MEAN = "whether the metric is a mean over jobs"
     PERIODS = "whether periods can give a verdict"
 
 

@@ -38,7 +38,7 @@ from ksched.report.data.queueing import (
 from ksched.report.data.results import Results, Run, RunTables
 from ksched.report.data.windows import PERIOD, whole_replay
 from ksched.report.metrics.interruptions import moved_pods
-from ksched.report.metrics.registry import Metric, part_of
+from ksched.report.metrics.registry import JobMeans, Metric, part_of
 from ksched.report.page.numbers import shared_scale
 
 Runner = Callable[[Plan], Results]
@@ -71,6 +71,7 @@ class FirstReplays:
             Fact.MOVES: self._moves,
             Fact.MATCHED_MOVES: self._moves,
             Fact.OTHERS_WAIT: self._others_wait,
+            Fact.JOB_MEAN: self._is_job_mean,
             Fact.PERIODS: self._periods,
         }
         return measures[fact]()
@@ -191,6 +192,10 @@ class FirstReplays:
         values = mean_by_policy(replays, metric, part)
         recorded = fmean(part_of(metric.recorded(replay), part) for replay in replays)
         return RecordMatch(recorded, values[spreading], values[packing])
+
+    def _is_job_mean(self) -> bool:
+        metric = self._metrics[self._study.question.metric]
+        return any(isinstance(metric(replay), JobMeans) for replay in self._of_baseline())
 
     def _periods(self) -> str:
         plan = self._plan(self._study.experiment)

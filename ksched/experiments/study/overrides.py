@@ -130,7 +130,7 @@ def with_absolute_paths(value: Any) -> Any:
     A word without a dot or a slash stays as it is, even if a file has that name.
     """
     if isinstance(value, dict):
-        return {key: with_absolute_paths(item) for key, item in value.items()}
+        return {_absolute_key(key): with_absolute_paths(item) for key, item in value.items()}
     if isinstance(value, list):
         return [with_absolute_paths(item) for item in value]
     if not isinstance(value, str):
@@ -142,3 +142,8 @@ def with_absolute_paths(value: Any) -> Any:
     if not (is_path and os.path.exists(file)):
         return value
     return f"{os.path.abspath(file)}:{member}" if separator else os.path.abspath(file)
+
+
+def _absolute_key(key: Any) -> Any:
+    """Resolve a key that names a metric by its file, as a limit may."""
+    return with_absolute_paths(key) if ".py:" in str(key) else key

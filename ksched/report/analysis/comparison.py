@@ -61,7 +61,7 @@ from ksched.report.analysis.work import Work
 from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.outcomes import since_release
-from ksched.report.metrics.registry import Function, Metric, part_value
+from ksched.report.metrics.registry import Function, JobMeans, Metric, part_value
 from ksched.report.page.numbers import Change, change, has_typical, shown_change
 from ksched.report.statistics.samples import Floats
 from ksched.report.statistics.signed_ranks import TypicalChange
@@ -416,6 +416,7 @@ def _compare(results: Results, baseline: str | Mapping[str, str] | None, named: 
     known = {name: metric for name, metric in everything.items() if name not in collected.failures}
     if any(features.holder(run.facts) for run in results.finished):
         known = {name: since_release(metric) for name, metric in known.items()}
+    known = _with_periods_for_job_means(known, collected)
     parts = _parts(collected, known)
     pairs = _pairs(grid, known, parts, collected)
     values = _per_run(known, parts, collected)
@@ -462,6 +463,16 @@ def _compare(results: Results, baseline: str | Mapping[str, str] | None, named: 
         _limits=limits,
         _unequal_periods=tuple(collected.unequal_periods),
     )
+
+
+def _with_periods_for_job_means(known: Mapping[str, Metric], collected: Collected) -> dict[str, Metric]:
+    """Let periods test the metrics that have turned out to be means over jobs."""
+    metrics = dict(known)
+    for name, metric in known.items():
+        is_job_mean = any(isinstance(values[name], JobMeans) for values in collected.values.values())
+        if is_job_mean and metric.tested_by == "draws":
+            metrics[name] = replace(metric, tested_by="periods")
+    return metrics
 
 
 def _named_for_services(known: Mapping[str, Metric], values: pd.DataFrame, question: Question) -> Mapping[str, Metric]:

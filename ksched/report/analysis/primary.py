@@ -228,8 +228,9 @@ def find_name(text: str, known: Mapping[str, Metric], *, where: str) -> Key:
             metric = spoken[plain_name(name)]
             _check_part(metric, part.strip(), known[metric].parts, where)
             return metric, part.strip()
-    prefixes = [name for name in known if plain_name(text).startswith(f"{name}_")]
-    guess = nearest(plain_name(text), spoken) or max(prefixes, key=len, default=None)
+    # A known name that is followed by several words is a better guess than a similar spelling.
+    prefixes = [name for name in known if re.match(rf"{re.escape(name)}_\w+_\w+_", plain_name(text))]
+    guess = max(prefixes, key=len, default=None) or nearest(plain_name(text), spoken)
     hint = f"did you mean {spoken[guess]!r}?" if guess else f"metrics: {', '.join(known)}"
     raise InputError(f"there is no metric {text!r}", where=where, hint=hint)
 

@@ -20,7 +20,7 @@ from ksched.report.data.job_classes import LEAST_RUN_S, Floats, fastest_seconds
 from ksched.report.data.results import RunTables
 from ksched.report.data.windows import has_horizon, whole_replay
 from ksched.report.metrics.outcomes import TAILS
-from ksched.report.metrics.registry import REDUCED, Metric
+from ksched.report.metrics.registry import REDUCED, JobMeans, Metric
 
 CONFIRMED_SHARE = 0.5
 """The share of a difference of means that has to remain once all jobs count."""
@@ -71,10 +71,12 @@ def over_all_jobs(metrics: Iterable[Metric], run: RunTables) -> dict[tuple[str, 
                 share = covered / len(times) if statistic == "mean" else math.nan
                 found[metric.name, ""] = Overall(_STATISTICS[statistic][1](times), share, has_interval)
         elif has_interval:
-            is_mean = is_job_time(metric) and statistic == "mean" and measured_jobs > 0
-            share = measured_jobs / all_jobs if is_mean else math.nan
-            values = metric(whole).items()
-            found |= {(metric.name, part): Overall(one, share, True) for part, one in values if not math.isnan(one)}
+            values = metric(whole)
+            is_mean = isinstance(values, JobMeans) or (is_job_time(metric) and statistic == "mean")
+            share = measured_jobs / all_jobs if is_mean and measured_jobs else math.nan
+            for part, value in values.items():
+                if not math.isnan(value):
+                    found[metric.name, part] = Overall(value, share, True)
     return found
 
 

@@ -69,8 +69,8 @@ recorded:
 
   decisions:
     row: "One row per placement, and per failed attempt that is the first of a wait, that a further plugin rejects, or that
-      preempts; in order. With `replay: {decisions: all}`, every attempt has a row. With `decisions: none` there are no
-      rows; `pods` still has `attempts` and `reason`."
+      preempts; in order. With `replay: {decisions: all}`, every attempt has a row. By default it is not stored,
+      and reading it simulates the run again."
     columns:
       seq: [integer, "Number of the attempt among all of the run, from 0."]
       t_us: [time, "When it was made."]
@@ -120,7 +120,7 @@ recorded:
       stranded_disk: [number, "Free disk on nodes where the trace's expected pod does not fit; null unless pods request disk.", share of the cluster's capacity]
 
   events:
-    row: "One row per Kubernetes event, in order of first occurrence. With `replay: {decisions: none}` it has no rows."
+    row: "One row per Kubernetes event, in order of first occurrence. It is stored or simulated again like `decisions`."
     columns:
       t_us: [time, "When it first occurred."]
       kind: [string, "Kind of the object, for example Pod."]

@@ -1,7 +1,8 @@
 """Define and look up metrics.
 
 A metric is a function of the tables of one run (:class:`~ksched.report.RunTables`). It returns one number, or
-a mapping from a part (a resource, a reason) to a number. NaN means "not defined for this run" and is never compared::
+a mapping from a part (a resource, a reason) to a number. In place of a number, it may return a value for each job, or
+for some jobs, which is averaged. NaN means "not defined for this run" and is never compared::
 
     @metric("gpu_waste", title="GPU waste", unit="%", better="lower")
     def gpu_waste(run):
@@ -31,6 +32,8 @@ from typing import Any, Literal, NamedTuple, TypeVar, get_args
 
 import numpy as np
 import numpy.typing as npt
+import pandas as pd
+from pandas.api.types import is_list_like
 
 from ksched.common import features
 from ksched.common.entry_points import installed, is_shipped_module
@@ -53,6 +56,10 @@ COUNTED = ("pods", "jobs", "nodes", "groups")
 """Countable units ("fewer", not "less"), printed without a unit suffix."""
 RESOURCE_NAMES = {"cpu": "CPU", "memory": "memory", "gpu": "GPU"}
 """Display names of resources."""
+
+
+class JobMeans(dict[str, float]):
+    """The values of a metric whose function returned a value for each job. Such means are tested like waits."""
 
 
 class Bound(NamedTuple):
@@ -161,14 +168,14 @@ class Metric:
         try:
             outcome = self.function(self._tables(run).measured)
             values = outcome if isinstance(outcome, Mapping) else {"": outcome}
-            found = {str(part): float(value) for part, value in values.items()}
+            found = {str(part): _mean_of(value) for part, value in values.items()}
         except InputError:
             raise
         except (Exception, SystemExit) as error:
             raise self._failure(run, f"{type(error).__name__}: {error}") from error
         if any(math.isinf(value) for value in found.values()):
             raise self._failure(run, "it returned an infinite number")
-        return found
+        return JobMeans(found) if any(map(is_list_like, values.values())) else found
 
     def defined(self, run: RunTables) -> dict[str, float]:
         """Compute the values by part, without those that are NaN."""
@@ -187,8 +194,17 @@ class Metric:
         return PluginError(
             f"metric {self.name!r} failed: {problem}",
             where=f"run {run.run.run_id}",
-            hint="a metric takes the tables of one run and returns a number or a mapping part -> number",
+            hint="a metric takes a run's tables and returns a number, a value for each job, or a mapping of these",
         )
+
+
+def _mean_of(value: Any) -> float:
+    """Return a number, or the mean of those of some jobs' values that are not missing."""
+    if not is_list_like(value):
+        return float(value)
+    if np.ndim(value) != 1:
+        raise TypeError("expected one value for each job, such as a column of run.jobs")
+    return float(pd.Series(value).astype("Float64").astype("float64").mean())
 
 
 def metric(
@@ -230,8 +246,8 @@ def metric(
         term: Its name in a sentence, in which ``{part}`` stands for the part. By default it is made from the title.
         topic: The metric's category, which selects the baseline, the usual rival and the main figure: "waits",
             "fill", "placement" (nodes in use), "preferences", "cost", "snapshot", "overload" or "other".
-        tested_by: The replicates that test it on a recorded trace. Choose "periods" or "separate_periods" only if
-            their false positive rate has been measured for it.
+        tested_by: The replicates that test it on a recorded trace. A mean over jobs gets "periods" by itself.
+            Otherwise choose these or "separate_periods" only if their false positive rate has been measured for it.
         is_plural: Whether a share is of countable things, so that a policy has "fewer" of them.
         beside: Related metrics. If it is the primary metric, the summary table also has the first of them.
         needs: What an experiment needs for it to have a value. Meant for built-in metrics.
@@ -241,7 +257,8 @@ def metric(
         by_service: For a risk metric whose tolerance applies to each service: the values that are not zero.
 
     Returns:
-        A decorator for a function that takes :class:`RunTables` and returns a number, or a number for each part.
+        A decorator for a function that takes :class:`RunTables` and returns a number, a value for each job, or a
+        mapping from parts to these. The values of jobs are averaged, and tested like waits.
 
     Raises:
         InputError: ``better``, ``covers``, ``topic`` or ``tested_by`` is invalid.

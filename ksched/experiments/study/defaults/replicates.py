@@ -18,6 +18,7 @@ from ksched.experiments.study.given_trace import GivenTrace
 from ksched.experiments.study.request import ONE_REPLAY, Request
 from ksched.features.faults import node_failures
 from ksched.question import MEAN_JCT, OUTAGES, TRAFFIC, WAITS, Question
+from ksched.report.metrics.registry import has_shipped_code
 from ksched.traces.replicates import PERIODS, RECORDED_SEED
 
 DRAWS = 12
@@ -111,6 +112,8 @@ def choose_replicates(
         yield Setting("axes.seed", seeds, f"one rollout is judged, and {effect}")
         return
 
+    if _is_mean_over_jobs(request, facts, question):
+        question = question._replace(replicates="periods")
     # Periods cover the whole trace, so none could be added for more precision.
     method = "draws" if request.purpose is Purpose.PRECISION else question.replicates
     if _is_about_failures(request, question):  # most periods would have none
@@ -141,6 +144,14 @@ def choose_replicates(
         yield Setting("axes.seed", [RECORDED_SEED], "no job waits, so only the trace itself is replayed")
 
 
+def _is_mean_over_jobs(request: Request, facts: Facts, question: Question) -> bool:
+    """Return whether the user's metric has a value for each job. Only a call of it can tell."""
+    metric = request.metrics.known.get(question.metric)
+    if metric is None or has_shipped_code(metric) or metric.tested_by != "draws":
+        return False
+    return request.is_timed and not request.is_search and facts.get(Fact.JOB_MEAN, False)
+
+
 def _is_about_failures(request: Request, question: Question) -> bool:
     if question.topic is OUTAGES:
         return True
@@ -168,7 +179,8 @@ def _draws_failures(request: Request) -> bool:
 
 def _obstacle_to_periods(request: Request, facts: Facts, question: Question, replicates: dict[str, Any]) -> str:
     """Say why periods cannot test the waits of a study; "" if they can, or need not."""
-    if request.purpose is Purpose.PRECISION or not _tests_waits(request, question):
+    is_job_mean = facts.measured.get(Fact.JOB_MEAN, False)
+    if request.purpose is Purpose.PRECISION or not (is_job_mean or _tests_waits(request, question)):
         return ""
     if not _anyone_waits(facts) or facts.open_before_panel:
         return ""
