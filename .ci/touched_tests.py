@@ -63,7 +63,7 @@ ALSO_TESTED_IN = {
     "ksched/common/result_directory": ["tests/unit/experiments/test_store.py", "tests/unit/report/test_results.py"],
     "ksched/runs/direct": [
         "tests/combinations/test_combinations.py::test_both_paths_give_equal_tables",
-        "tests/combinations/test_idle_queue.py",
+        "tests/combinations/test_table_loop.py",
         "tests/combinations/test_suspension.py",
     ],
     "ksched/sizing": ["tests/clusters"],

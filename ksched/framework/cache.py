@@ -6,8 +6,6 @@ sees it; it is forgotten if binding fails and confirmed when the watch shows it 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from ksched.framework.kubernetes.version import DEFAULT_FEATURES, Features
 from ksched.objects import Node, Pod
 from ksched.tables import NodeTable, PodView
@@ -64,14 +62,6 @@ class SchedulerCache:
         if counted_on is not None:
             self.table.remove_pod(uid)
         self.table.add_pod(PodView(pod), node_name)
-
-    def confirm(self, pods: Sequence[PodView]) -> None:
-        """Confirm the assumption of pods whose views already show them as bound."""
-        if self._assumed:
-            for bound in pods:
-                self._assumed.pop(bound.uid, None)
-        index = self.table.index
-        self.table.renewed.touch_many([index[bound.node_name] for bound in pods])
 
     def update_pod(self, pod: Pod) -> None:
         """Apply a change that affects the table's columns (labels, requests, deletion)."""

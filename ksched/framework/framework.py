@@ -245,6 +245,15 @@ class Framework(BindingCycle):
             self.node_local_check.after_decision(choice)
         return choice
 
+    def refuse(self, pod: PodView, cycle: Cycle, status: Status) -> Rejected:
+        """Return what :meth:`choose` would if a plugin for gangs gave this ``status`` in PreFilter."""
+        evaluation = self.evaluation(pod, cycle)
+        evaluation.outcome = replace(evaluation.pre_filter(checks_gang=False), status=status)
+        choice = Rejected(evaluation, status=status)
+        if self.effects is not None and self.effects.samples(pod):
+            self.effects.count(choice)
+        return choice
+
     def _best_in_one_step(self, evaluation: Evaluation) -> Placed | Rejected | None:
         """Shortcut: do what :meth:`_filter_and_score` would from cached results; None if they do not suffice."""
         pod = evaluation.pod

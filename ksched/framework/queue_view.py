@@ -235,7 +235,7 @@ class OtherPodsView:
         self.not_admitted: Callable[[ListedPods], Listing | None] = lambda listed: None
         """Returns the pods that a job policy keeps out of the queue: one object for as long as they are the same."""
         self.before_listing: Callable[[], object] = lambda: None
-        """Completes the queue, if pods may have bypassed it."""
+        """Called before a plugin reads the queue, which a loop does not have."""
         self._listed = ListedPods()
         self.unshown_queue: str | None = None
         """The warning for a plugin that reads the queue, if that is another scheduler's."""

@@ -1,6 +1,6 @@
 """The switches of the shortcuts: mechanisms that make a run faster, and must not change its results.
 
-``KSCHED_PLAIN=1`` turns all of them off, and ``KSCHED_PLAIN=shortages,queue-bypass`` only those. ARCHITECTURE.md says
+``KSCHED_PLAIN=1`` turns all of them off, and ``KSCHED_PLAIN=shortages,table-loop`` only those. ARCHITECTURE.md says
 what each one skips and gains.
 """
 
@@ -19,7 +19,6 @@ class Shortcut(Enum):
 
     DIRECT_PATH = "direct-path"
     TABLE_LOOP = "table-loop"
-    QUEUE_BYPASS = "queue-bypass"
     SIGNATURE_CACHE = "signature-cache"
     BULK_RETRIES = "bulk-retries"
     SHORTAGES = "shortages"

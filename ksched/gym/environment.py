@@ -93,7 +93,6 @@ class _NodeRun(PausedRun):
     def observe_at_horizon(self) -> State:
         scheduler, now = self._scheduler, self._kernel.now
         framework, table = next(iter(scheduler.frameworks.values())), scheduler.cache.table
-        framework.pods.before_listing()
         pod = next((queued.pod for _, queued in scheduler.queue.waiting()), None) or PodView(make_pod())
         nodes = NodeView(table, np.arange(min(table.n, self._slots)))
         return self._state(framework.new_cycle(pod, now=now), pod, nodes)

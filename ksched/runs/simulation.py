@@ -33,8 +33,9 @@ from ksched.objects.wellknown import ESTIMATED_RUN
 from ksched.runs.builder import AssembledCluster, source_hashes
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.direct.cluster import DirectCluster, full_model_reasons
-from ksched.runs.direct.loop.conditions import table_jobs
+from ksched.runs.direct.loop.conditions import require_plain_filling, table_jobs
 from ksched.runs.direct.loop.driver import TableDriver
+from ksched.runs.direct.loop.fill_loop import FillLoop
 from ksched.runs.direct.loop.job_loop import JobLoop
 from ksched.runs.direct.loop.table_loop import TableLoop
 from ksched.runs.direct.omitted import LeavesTableLoop
@@ -330,6 +331,9 @@ class Simulation:
     def _driver_type(self, source: Source) -> Callable[..., Driver]:
         if self._may_loop and isinstance(self.cluster, DirectCluster):
             try:
+                if self._mode == "inflate":
+                    require_plain_filling(self.cluster, self.recorder, source)
+                    return FillLoop
                 with self.showing_features():
                     jobs = table_jobs(self.cluster, self.recorder, source)
                 return partial(TableLoop if self.scheduler.jobs is None else JobLoop, jobs)

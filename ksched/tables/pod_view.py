@@ -168,9 +168,9 @@ class PodView:
     )
 
     is_current = False
-    """Whether the view is certain to show the pod as it is now, so that the scheduler need not look it up."""
+    """Whether it is the view of a loop, which has no object yet, and whose pod has no claims and is never resized."""
     earlier_attempts = 0
-    """For a current view: the attempts that count for the pod before the scheduling queue has received it."""
+    """In a loop, which has no scheduling queue to count them: the attempts before this one."""
     first_tie_break: int | None = None
     """The draw that breaks a tie in the pod's first attempt, if it was computed in advance."""
 

@@ -292,12 +292,11 @@ def rules(runs: list[Observed], comparison):
     """The report finds no broken rule, unless the policy lacks its plugin and the experiment does not study it."""
     scenario = runs[0].scenario
     may_split = scenario.has("no_gang_plugin") and not scenario.has("studies")
-    for seeds in comparison.work.values():
-        violations = (violation for work in seeds.values() for violation in work.rules.violations)
-        for violation in violations:
-            may_span = any(work.rules.splits_gpu_shares for work in seeds.values())
-            if not {"gangs": may_split, "gpu-devices": may_span}.get(violation.rule):
-                yield violation.evidence
+    found = [record.rules for record in comparison._records.by_cell.values()]
+    excused = {"gangs": may_split, "gpu-devices": any(one.splits_gpu_shares for one in found)}
+    for violation in (violation for one in found for violation in one.violations):
+        if not excused.get(violation.rule):
+            yield violation.evidence
 
 
 def _completed(run: Observed) -> set[str]:

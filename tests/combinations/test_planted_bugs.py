@@ -38,13 +38,6 @@ def run_half(original, progress, pod, work, run_ns):
     return original(progress, pod, work, run_ns // 2)
 
 
-def exit_early(original, rows, started):
-    original(rows, started)
-    for row in started:
-        row.exit.cancel()
-        row.exit = rows._kernel.call_later(10**9, rows._exit, [row])
-
-
 def report_early_ends(original, jobs, start_ns, end_ns, *columns):
     return original(jobs, start_ns, (start_ns + end_ns) // 2, *columns)
 
@@ -84,7 +77,6 @@ BUGS = {
     "pods run half their time": Bug(
         "work", "apiserver_latency", "ksched.cluster.kubelet.execution.progress.WorkProgress.start", run_half
     ),
-    "rows end after a second": Bug("work", "gangs", "ksched.runs.direct.rows.Rows.start", exit_early),
     "the loop reports half the run times": Bug(
         "work", "", "ksched.runs.direct.loop.table_jobs.TableJobs.results", report_early_ends
     ),
@@ -135,9 +127,7 @@ BUGS = {
     "latency counts as a split gang": Bug(
         "rules", "gangs apiserver_latency", "ksched.report.analysis.rules._binding_lag_us", lambda original, run: 0
     ),
-    "less work may win": Bug(
-        "verdicts", "rival_refusing_work", "ksched.report.analysis.work.WorkSummary.less_work", do_nothing
-    ),
+    "less work may win": Bug("verdicts", "rival_refusing_work", "ksched.report.analysis.judge.less_work", do_nothing),
 }
 
 

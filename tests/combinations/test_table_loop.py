@@ -5,6 +5,9 @@ import warnings
 from random import Random
 from unittest.mock import patch
 
+import numpy as np
+import pandas as pd
+import pyarrow as pa
 import pytest
 import yaml
 
@@ -13,6 +16,9 @@ from ksched.experiments.plan import make_plan
 from ksched.objects.machinery.base import forget_results
 from ksched.runs import drivers
 from ksched.runs.direct.loop import failures, table_jobs
+from ksched.traces import Trace, from_jobs, write_trace
+from ksched.traces.schema import WorkloadKind
+from ksched.traces.trace import column, valid, with_column, workload_rows
 
 from .features import draw_scenario
 from .paths import differences, run
@@ -214,16 +220,56 @@ def draw_tables(rng):
     return {"jobs": jobs, "nodes": nodes, "signals": signals}
 
 
+def overload(tables, rng):
+    """Turn some drawn jobs into services, gangs, jobs that share a GPU, and jobs that the record cuts off."""
+    kinds = rng.sample(["service", "gang", "share", "censored"], rng.randint(1, 4))
+    if "share" in kinds:
+        for node in tables["nodes"]:
+            node["gpus"] = node.get("gpus") or 2
+    for job in tables["jobs"]:
+        job |= {"state": "completed", "app": "batch"}
+        kind = rng.choice([*kinds, "plain"])
+        if kind == "service":
+            job |= {"app": "service", "run_s": job["run_s"] or 1}
+        elif kind == "gang":
+            size = rng.choice([2, 2, 3])
+            job |= {"pods": size, "gang_min": size, "cpu_milli": rng.choice([1000, 2000]), "memory_mib": 2048}
+            job |= {"gpus": 0, "node_selector": "", "tolerations": "*"}
+        elif kind == "share":
+            job |= {"gpus": rng.choice([0.25, 0.5, 0.7]), "cpu_milli": 500, "memory_mib": 1024}
+        elif kind == "censored":
+            job |= {"state": "running", "run_s": ""}
+    return kinds
+
+
+def trace_with_bare_services(tables, folder):
+    """Write a trace whose services have no owner, as in the public traces. A table's services would get one."""
+    jobs, nodes = (pd.DataFrame(tables[name]).replace("", None) for name in ("jobs", "nodes"))
+    trace = from_jobs(jobs, nodes, preempt=False)
+    is_service = np.array(trace.workloads["app"].to_pylist()) == "service"
+    kinds = np.where(is_service, WorkloadKind.SERVICE.value, WorkloadKind.JOB.value)
+    is_deleted = is_service[workload_rows(trace)]
+    run_us = column(trace.pods, "run_us")
+    pods = with_column(trace.pods, "t_end", pa.array(column(trace.pods, "t_submit") + run_us, mask=~is_deleted))
+    pods = with_column(pods, "run_us", pa.array(run_us, mask=is_deleted | ~valid(trace.pods, "run_us")))
+    edited = trace.tables() | {"workloads": with_column(trace.workloads, "kind", kinds), "pods": pods}
+    write_trace(Trace.from_tables(trace.manifest, edited, "drawn"), folder / "trace", force=True)
+    return {"path": "trace"}
+
+
 def plan_run(folder, tables, policy, *, seed=1, replay=(), preempt=False, **keys):
     folder.mkdir(exist_ok=True)
     (folder / "own.py").write_text(PLUGINS)
     for name, rows in tables.items():
         with (folder / f"{name}.csv").open("w", newline="") as file:
-            writer = csv.DictWriter(file, dict.fromkeys(column for row in rows for column in row))
+            writer = csv.DictWriter(file, dict.fromkeys(name for row in rows for name in row))
             writer.writeheader()
             writer.writerows(rows)
     trace = {"jobs": "jobs.csv", "nodes": "nodes.csv", "signals": ["signals.csv"], "preempt": preempt}
-    trace["replay"] = {"decisions": "none", "estimates": "run-time", **dict(replay)}
+    trace = keys.pop("trace", trace)
+    trace["replay"] = dict(replay)
+    if trace["replay"].get("mode") != "inflate":
+        trace["replay"].setdefault("estimates", "run-time")
     experiment = {"name": "loop", "trace": trace, "axes": {"policy": {"p": policy}, "seed": [seed]}, **keys}
     (folder / "experiment.yaml").write_text(yaml.safe_dump(experiment))
     with warnings.catch_warnings():
@@ -248,6 +294,28 @@ def draw_run(seed, folder):
     return plan_run(folder, tables, policy, seed=seed, replay=replay, **keys)
 
 
+def draw_overloaded_run(seed, folder):
+    """Of five draws, three are timed tables, one fills a cluster, and one is generated, with services."""
+    rng = Random(seed)
+    tables = draw_tables(rng)
+    kinds = overload(tables, rng)
+    names = [rng.choice(SCORES), rng.choice([{}, {}, "GpuShare", "GpuShare", "fcfs", "own.py:TwoPerNode"])]
+    replay = {"expand": "pods" if "service" in kinds else rng.choice(["workloads", "pods"])}
+    keys = {}
+    if seed % 5 == 3:
+        names = [rng.choice(SCORES[:4]), rng.choice([{}, "GpuShare", "GpuShare"])]
+        replay = {"expand": "pods"}
+        load = dict.fromkeys(["cpu", "memory", "gpu"], rng.choice([1.2, 2]))
+        keys["trace"] = {"generate": {"pods": 150, "nodes": 12, "seed": seed, "load": load}}
+    elif seed % 5 == 4:
+        names = [rng.choice(SCORES[:5]), rng.choice([{}, "GpuShare", "own.py:TwoPerNode", "own.py:Moody"])]
+        replay = {"mode": "inflate", "resource": "cpu", "ratio": 1.5}
+    elif "service" in kinds:
+        keys["trace"] = trace_with_bare_services(tables, folder)
+    replay["decisions"] = rng.choice(["none", "none", "counted"])
+    return plan_run(folder, tables, "+".join(filter(None, names)) or {}, seed=seed, replay=replay, **keys)
+
+
 @pytest.fixture(autouse=True)
 def few_samples():
     with patch.object(drivers, "SAMPLES", 10):
@@ -255,13 +323,14 @@ def few_samples():
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("draw", [draw_run, draw_overloaded_run])
 @pytest.mark.parametrize("seeds", [range(18), pytest.param(range(18, 150), marks=pytest.mark.release)], ids=str)
-def test_the_loop_gives_the_tables_of_the_full_model(seeds, tmp_path, monkeypatch):
+def test_the_loop_gives_the_tables_of_the_full_model(seeds, draw, tmp_path, monkeypatch):
     monkeypatch.setattr(table_jobs, "_PODS_AT_ONCE", 7)  # so that shapes recur in later blocks
     reasons = []
     longest_wait_s = 0
     for seed in seeds:
-        spec = draw_run(seed, tmp_path / str(seed))
+        spec = draw(seed, tmp_path / str(seed))
         output = run(spec)
         assert list(differences(spec, output)) == [], seed
         with monkeypatch.context() as environment:
@@ -270,8 +339,8 @@ def test_the_loop_gives_the_tables_of_the_full_model(seeds, tmp_path, monkeypatc
         assert (without.tables, without.attempts) == (output.tables, output.attempts), seed
         reasons.append(output.path_reason)
         if output.path_reason == LOOPED:
-            longest_wait_s = max(longest_wait_s, *output.tables["replicas"]["wait_s"].to_pylist())
-    assert reasons.count(LOOPED) > 0.8 * len(seeds), set(reasons)
+            longest_wait_s = max(longest_wait_s, *output.tables["replicas"]["wait_s"].fill_null(0).to_pylist())
+    assert reasons.count(LOOPED) > (0.8 if draw is draw_run else 0.45) * len(seeds), set(reasons)
     assert longest_wait_s > 600
 
 
@@ -296,8 +365,8 @@ def plain_tables(**first_job):
             {},
             "stops",
         ),
-        ({}, {"priority": 5}, {"preempt": True}, "may preempt"),
-        ({}, {"pods": 2, "gang_min": 2}, {}, "gang"),
+        ({}, {"priority": 5, "submit_s": 3}, {"preempt": True}, "may preempt"),
+        ({}, {"pods": 3, "gang_min": 2}, {}, "gang"),
         ({}, {"pods": 501, "cpu_milli": 1}, {}, "more pods than its controller"),
         ({}, {}, {"replay": {"horizon": "15s"}}, "horizon"),
         ({}, {}, {"cluster": {"kubernetes": "1.30"}}, "queue"),
@@ -324,6 +393,8 @@ def test_a_run_that_needs_more_says_why_and_loses_nothing(policy, first_job, key
         ("own.py:Preparing", {}, 0),
         ({}, {"priority": 5}, 0),
         ({}, {"pods": 3}, 0),
+        ({}, {"pods": 2, "gang_min": 2}, 0),
+        ({}, {"pods": 2, "gang_min": 2, "submit_s": 3}, 0),
         ({}, {"cpu_milli": 2001}, 1),
         ("sjf", {"cpu_milli": 2001, "pods": 2}, 2),
         ({}, {"gpus": 1}, 1),
@@ -375,3 +446,14 @@ def test_pods_keep_their_requests_when_caches_are_cleared(policy, tmp_path):
     starts_s = [0, 1, 10, 11, 20, 21, 30, 31]
     for output in (first, second):
         assert output.tables["pods"]["t_scheduled_us"].to_pylist() == [start * 10**6 for start in starts_s]
+
+
+@pytest.mark.slow
+def test_the_loop_records_the_placements_that_break_a_rule(tmp_path):
+    tables = plain_tables()
+    tables["nodes"][0]["taints"] = "team=a:NoSchedule"
+    spec = plan_run(tmp_path, tables, {"disable": ["TaintToleration"]})
+    output = run(spec)
+    assert output.path_reason == LOOPED
+    assert len(output.tables["violations"]) == 4
+    assert list(differences(spec, output)) == []

@@ -44,12 +44,11 @@ class ElasticWorkers:
         if self.operator is not None and count > 0:
             self.operator.create(job, count)
 
-    def pods_finished(self, job: Job, uids: list[str]) -> None:
-        """Note the nodes that a job's own pods are about to leave."""
-        for uid in uids:
-            if uid in job.nodes and uid not in job.workers:
-                job.vacated.append(job.nodes[uid])
-                self.shrunk[job] = None
+    def pod_finished(self, job: Job, uid: str) -> None:
+        """Note the node that a job's own pod is about to leave."""
+        if uid in job.nodes and uid not in job.workers:
+            job.vacated.append(job.nodes[uid])
+            self.shrunk[job] = None
 
     def replacements(self) -> Iterator[tuple[Job, Change]]:
         """Yield the changes that refill vacated nodes, with own pods that have yet to run or with workers."""

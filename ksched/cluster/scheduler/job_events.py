@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Sequence
+from collections.abc import Container
 
 from ksched.cluster.scheduler.elastic_workers import ElasticWorkers
 from ksched.cluster.scheduler.job_reports import JobReports
@@ -96,7 +96,7 @@ class JobEvents:
                 self._state.queue.delete(uid)
             return not node and new.spec.scheduler_name in self._profiles and not new.spec.scheduling_gates
         if new.metadata.deletion_timestamp is not None:
-            self._store.remove([uid], interrupted=True)
+            self._store.remove(uid, interrupted=True)
             self._trigger.replan()
         elif not node:
             job.pods[uid] = self._state.view_of(new)
@@ -106,59 +106,39 @@ class JobEvents:
                 self.touch(job)
             return uid not in job.queued
         else:
-            view = job.pods[uid] = job.pods[uid].showing(new)
+            job.pods[uid] = job.pods[uid].showing(new)
             if not old.spec.node_name:
-                self.bound([view])
+                self._bound(job, uid, node)
         return False
 
-    def bound(self, pods: Sequence[PodView]) -> None:
-        """Note that pods have been bound."""
-        by_pod = self._store.by_pod
-        allocates = self._planner.allocates
-        for pod in pods:
-            uid = pod.uid
-            job = by_pod.get(uid)
-            if job is None:
-                continue
-            is_expected = allocates and uid in job.queued and job.state is not STALLED
-            if not is_expected:
-                self.touch(job)
-            job.nodes[uid] = pod.node_name
-            job.placed = None
-            job.queued.pop(uid, None)
-            if not job.queued and job.state is ADMITTED:
-                self._store.states.move(job, RUNNING)
+    def _bound(self, job: Job, uid: str, node: str) -> None:
+        is_expected = self._planner.allocates and uid in job.queued and job.state is not STALLED
+        if not is_expected:
+            self.touch(job)
+        job.nodes[uid] = node
+        job.placed = None
+        job.queued.pop(uid, None)
+        if not job.queued and job.state is ADMITTED:
+            self._store.states.move(job, RUNNING)
 
-    def remove(self, pods: Sequence[PodView], *, succeeded: bool = False) -> None:
-        """Forget a pod that has finished or was deleted, or pods of one spec that are known to have ``succeeded``."""
-        self._without_claims.pop(pods[0].uid, None)
-        interrupted = pods[0].is_leaving
-        if pods[0].gang is not None:
-            only_frees = self._remove_of_job([pod.uid for pod in pods], interrupted, succeeded)
-        else:
-            only_frees = True
-            for pod in pods:
-                only_frees &= self._remove_of_job([pod.uid], interrupted, succeeded)
+    def remove(self, pod: PodView) -> None:
+        """Forget a pod that has finished or was deleted."""
+        uid = pod.uid
+        self._without_claims.pop(uid, None)
+        self._planner.leaving.pop(uid, None)
+        self._reports.attempts.pop(uid, None)
+        only_frees = False
+        if (job := self._store.by_pod.get(uid)) is not None:
+            interrupted = pod.is_leaving
+            only_frees = not (interrupted or job.curve) and len(job.nodes) == len(job.pods)
+            if job.submitted and not interrupted:
+                self._workers.pod_finished(job, uid)
+            self._store.remove(uid, interrupted=interrupted)
         self.offered.clear()
         if only_frees:
             self._trigger.check_capacity()
         else:
             self._trigger.replan()
-
-    def _remove_of_job(self, uids: list[str], interrupted: bool, succeeded: bool) -> bool:
-        """Remove pods of one job, and return whether that does nothing but free capacity."""
-        if self._planner.leaving or self._reports.attempts:
-            for uid in uids:
-                self._planner.leaving.pop(uid, None)
-                self._reports.attempts.pop(uid, None)
-        job = self._store.by_pod.get(uids[0])
-        if job is None:
-            return False
-        only_frees = not (interrupted or job.curve) and len(job.nodes) == len(job.pods)
-        if job.submitted and not interrupted:
-            self._workers.pods_finished(job, uids)
-        self._store.remove(uids, interrupted=interrupted, succeeded=succeeded)
-        return only_frees
 
     def quorum_changed(self, member: PodView) -> None:
         """Note that a pod of a gang has succeeded."""

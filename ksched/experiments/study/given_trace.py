@@ -79,11 +79,6 @@ class GivenTrace:
         return float(has_limit.sum() / max(is_job.sum(), 1))
 
     @property
-    def has_other_tables(self) -> bool:
-        """Whether it also stands for tables that were not read: its replicates, or those that another axis names."""
-        return self.has_tables or any(len(self.values(key)) > 1 for key in ("path", "jobs", "name"))
-
-    @property
     def is_recorded_batch(self) -> bool:
         """Whether it is a log of jobs that run to completion."""
         if self.is_generated or is_cluster(self.trace) or not self.is_timed:

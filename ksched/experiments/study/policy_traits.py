@@ -67,11 +67,6 @@ class PolicyTraits(NamedTuple):
         return bool(self.points) and self.points <= _SCALING
 
     @property
-    def chooses_machines(self) -> bool:
-        """Whether it has an autoscaler's plugin, or NodePools."""
-        return not self.points.isdisjoint(SCALING_POINTS) or "pools" in self.autoscaler
-
-    @property
     def autoscaler(self) -> dict[str, Any]:
         """Its settings for the autoscaler."""
         return self.keys.get(_SETTINGS) or {}

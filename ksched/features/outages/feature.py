@@ -13,6 +13,8 @@ from ksched.objects import Pod
 from ksched.objects.job_identity import job_name
 from ksched.objects.machinery.meta import condition_of
 from ksched.runs.feature import Feature
+from ksched.runs.recording.columns import NEVER
+from ksched.runs.recording.pod_log import FinalPods
 from ksched.traces.analysis.traits import has_services
 from ksched.traces.replaying.pod_templates import pods_of
 from ksched.traces.replaying.replay import Arrival
@@ -37,6 +39,9 @@ class OutagesFeature(Feature[None]):
         return has_services(self.setup.trace())
 
     def needs_full_model(self) -> str | None:
+        return None
+
+    def leaves_table_loop(self) -> str | None:
         return None
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
@@ -86,6 +91,17 @@ class OutagesFeature(Feature[None]):
 
     def _count(self, job: str, change: int) -> None:
         self._ready[job][self._kernel.now // 1000] += change
+
+    def fill(self, pods: FinalPods) -> None:
+        rows = pods.is_deleted_by_trace.nonzero()[0]
+        times_us = (column[rows] // 1000 for column in (pods.created_ns, pods.started_ns, pods.ended_ns))
+        jobs = pods.workloads.take(rows).to_pylist()
+        for job, created, started, ended in zip(jobs, *(column.tolist() for column in times_us), strict=True):
+            self._wanted[job][created] += 1
+            self._wanted[job][ended] -= 1
+            if started != NEVER:
+                self._ready[job][started] += 1
+                self._ready[job][ended] -= 1
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
         rows = [

@@ -298,7 +298,7 @@ class RunTimeLog:
         work.on_stop.append(self._ran)
 
     def _ran(self, ran: Ran) -> None:
-        if not ran.pod.is_current and WORKER_OF in ran.pod.annotations:  # a worker is never a row
+        if WORKER_OF in ran.pod.annotations:
             return
         work_s = ran.work / SECOND
         row: tuple[int | float | str, ...] = (

@@ -61,52 +61,47 @@ class Gangs:
         live = self._live.get(_key(pod if isinstance(pod, PodView) else PodView(pod)))
         return [] if live is None else list(live.pending)
 
-    def put(self, *pods: PodView) -> None:
-        """Record pods of one gang that were added or updated."""
+    def put(self, pod: PodView) -> None:
+        """Record a pod of a gang that was added or updated."""
         self.version += 1
-        key = _key(pods[0])
+        key = _key(pod)
         live = self._live.get(key) or self._live.setdefault(key, _LivePods())
-        succeeded = self._succeeded.get(key)
-        for pod in pods:
-            uid = pod.uid
-            if pod.node_name and not pod.is_assumed:
-                live.bound.add(uid)
-                live.pending.pop(uid, None)
-            else:
-                live.pending[uid] = None
-                if succeeded and pod.workload in succeeded:
-                    succeeded[pod.workload].discard(pod.index)  # it has to run again
-            if pod.is_leaving or (succeeded and pod.index in succeeded.get(pod.workload, ())):
-                live.leaving.add(uid)
-            elif live.leaving:
-                live.leaving.discard(uid)
+        succeeded = self._succeeded.get(key, {}).get(pod.workload, set())
+        if pod.node_name and not pod.is_assumed:
+            live.bound.add(pod.uid)
+            live.pending.pop(pod.uid, None)
+        else:
+            live.pending[pod.uid] = None
+            succeeded.discard(pod.index)  # it has to run again
+        if pod.is_leaving or pod.index in succeeded:
+            live.leaving.add(pod.uid)
+        else:
+            live.leaving.discard(pod.uid)
 
-    def remove(self, *pods: PodView) -> None:
-        """Forget pods of one gang that have ended or were deleted."""
+    def remove(self, pod: PodView) -> None:
+        """Forget a pod of a gang that has ended or was deleted."""
         self.version += 1
-        key = _key(pods[0])
+        key = _key(pod)
         live = self._live.get(key)
         if live is None:
             return
-        uids = [pod.uid for pod in pods]
-        live.bound.difference_update(uids)
-        live.leaving.difference_update(uids)
-        for uid in uids if live.pending else ():
-            live.pending.pop(uid, None)
+        live.bound.discard(pod.uid)
+        live.leaving.discard(pod.uid)
+        live.pending.pop(pod.uid, None)
         if not live.bound and not live.pending:
             del self._live[key]
-            if not _is_from_trace(pods[0]):
+            if not _is_from_trace(pod):
                 self._succeeded.pop(key, None)
 
-    def record_success(self, *pods: PodView) -> None:
-        """Count pods of one gang and workload that have succeeded, before or after they are removed."""
+    def record_success(self, pod: PodView) -> None:
+        """Count a pod of a gang that has succeeded, before or after it is removed."""
         self.version += 1
-        key = _key(pods[0])
+        key = _key(pod)
         live = self._live.get(key)
-        if live is not None or _is_from_trace(pods[0]):
-            self._succeeded.setdefault(key, {}).setdefault(pods[0].workload, set()).update([pod.index for pod in pods])
-        if live is not None:  # or they would count twice
-            live.leaving.update(pod.uid for pod in pods if pod.uid in live.bound or pod.uid in live.pending)
+        if live is not None or _is_from_trace(pod):
+            self._succeeded.setdefault(key, {}).setdefault(pod.workload, set()).add(pod.index)
+        if live is not None and (pod.uid in live.bound or pod.uid in live.pending):  # or it would count twice
+            live.leaving.add(pod.uid)
 
 
 def tracked_gang(pod: Pod) -> str | None:

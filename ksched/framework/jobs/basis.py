@@ -186,7 +186,7 @@ class PlanBasis:
         """Remove a pod that is being stopped from its job. Plans count on its capacity from now on."""
         if pod.uid in job.nodes:
             self.leaving[pod.uid] = Leaving(job.nodes[pod.uid], self.capacity.shape_of(pod), now + PATIENCE)
-        self.store.remove([pod.uid], interrupted=True)
+        self.store.remove(pod.uid, interrupted=True)
 
     def warn(self, warning: WarningRecord) -> None:
         """Keep one of the first few distinct warnings."""

@@ -205,7 +205,7 @@ class JobStore:
                 key = pod.uid
                 job = None
             job = job or self._create(key, pod, now)
-        elif not pod.is_current and WORKER_OF in pod.plain_annotations:
+        elif WORKER_OF in pod.plain_annotations:
             job.workers.add(pod.uid)
             self.has_workers = True
         if job.replacement_key is not None:
@@ -255,27 +255,25 @@ class JobStore:
         if self.completions is not None and uid in self.by_pod:
             self._succeeded.add(uid)
 
-    def remove(self, uids: list[str], *, interrupted: bool, succeeded: bool = False) -> None:
-        """Remove pods of one job that have ended or are being deleted."""
-        job = self.by_pod[uids[0]]
-        for uid in uids:
-            if self.completions is not None:
-                self._note_outcome(job, uid, succeeded)
-            del self.by_pod[uid], job.pods[uid]
-            job.nodes.pop(uid, None)
-            if job.queued or self.capacity.required_labels:
-                job.queued.pop(uid, None)
-                self.capacity.required_labels.pop(uid, None)
-            if uid in job.workers:
-                job.workers.remove(uid)
-            else:
-                job.was_interrupted = interrupted
+    def remove(self, uid: str, *, interrupted: bool) -> None:
+        """Remove a pod that has ended or is being deleted."""
+        job = self.by_pod.pop(uid)
+        if self.completions is not None:
+            self._note_outcome(job, uid)
+        del job.pods[uid]
+        job.nodes.pop(uid, None)
+        job.queued.pop(uid, None)
+        self.capacity.required_labels.pop(uid, None)
+        if uid in job.workers:
+            job.workers.remove(uid)
+        else:
+            job.was_interrupted = interrupted
         self.dirty[job] = None
 
-    def _note_outcome(self, job: Job, uid: str, succeeded: bool) -> None:
+    def _note_outcome(self, job: Job, uid: str) -> None:
         """Note for the log of completed jobs whether a pod that leaves has done its work."""
         if uid not in job.workers:
-            if succeeded or uid in self._succeeded:
+            if uid in self._succeeded:
                 job.unfinished -= {job.pods[uid].index}
             else:
                 job.unfinished |= {job.pods[uid].index}
@@ -612,7 +610,7 @@ def job_key(pod: PodView) -> tuple[str | int, ...]:
 
 def _replacement_key(pod: PodView) -> Hashable:
     """Identify the pods that can replace each other under new names; None where :func:`job_key` is enough."""
-    if pod.gang is not None or pod.is_current:  # a row of the direct path has an index
+    if pod.gang is not None:
         return None
     owner = pod.pod.metadata.controller
     if owner is None or owner.kind == "StatefulSet":

@@ -75,7 +75,7 @@ class QueuedPod:
     """Its kind after the latest attempt that gave it a retry signature, and the pod as it was then."""
 
     def __init__(self, pod: PodView, now: int) -> None:
-        self.pod, self.attempts = pod, pod.earlier_attempts
+        self.pod, self.attempts = pod, 0
         self.queued_at = now
         self.first_seen = now
 

@@ -59,11 +59,6 @@ def energy_options(run: RunTables) -> EnergyOptions | None:
     return validated(EnergyOptions, Document(written, "experiment.yaml: energy"))
 
 
-def has_energy(run: Run) -> bool:
-    """Return whether a run is timed, and has a power model."""
-    return run.pending_time_meaningful and (run.experiment.get("energy") is not None or "node_power" in run.counts)
-
-
 def energy_periods(run: Run) -> list[Period]:
     """Return the periods of a window. Energy is a total, so that of a draw includes its warm-up and drain."""
     return planned_periods(run) if run.is_window_of_replay else [(0, run.t_end_us)]

@@ -210,6 +210,16 @@ class Coscheduling:
                 return Status.unschedulable(reason)
         return None
 
+    def statuses_without_room(self, pod: PodView, nodes: NodeView) -> tuple[Status, Status] | None:
+        """Return what PreFilter gives the first pod and the others of a complete gang of such pods that has no room.
+
+        None means that it may have room, or that its failure would change more than which pod is tried first.
+        """
+        if self._args.pod_group_backoff_seconds or nodes.any_priority_below(pod.priority):
+            return None
+        reason = capacity_shortfall(pod, pod.gang_min, nodes)
+        return (Status.unschedulable(reason), _NOT_FIRST) if reason else None
+
     def post_filter(self, cycle: Cycle, pod: PodView, helper: PreemptionHelper) -> PostFilterResult | Status:
         """Release the reservations of the pod's siblings."""
         gang = self._gang(pod)

@@ -19,12 +19,10 @@ from ksched.runs.direct.omitted import LeavesTableLoop
 from ksched.runs.estimates import Estimates
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.source import Source
-from ksched.tables import WHOLE, PodView
+from ksched.tables import WHOLE
 from ksched.traces.times import observed_span
 
-_NOT_PLAIN = (
-    "a gang has unequal or optional pods, or a job has no run time, no name of its own, a dependency or an image"
-)
+_NOT_PLAIN = "a gang has unequal or optional pods, or a job has no end, no name of its own, a dependency or an image"
 
 
 def table_jobs(cluster: DirectCluster, recorder: Recorder, source: Source) -> TableJobs:
@@ -35,13 +33,24 @@ def table_jobs(cluster: DirectCluster, recorder: Recorder, source: Source) -> Ta
     plain = source.replay.plain_jobs()
     if plain is None or any(POD_GROUP_LABEL in labels for labels in plain.label_sets):
         raise LeavesTableLoop(_NOT_PLAIN)
-    if plain.is_gang.any() and cluster.scheduler.jobs is None:
-        raise LeavesTableLoop("gangs wait in the scheduling queue, since there is no job policy")
     if plain.sizes.max() > MAX_PODS_PER_SYNC and not plain.is_bare:
         raise LeavesTableLoop("a Job has more pods than its controller creates at once")
     jobs = TableJobs(cluster, source.replay, plain)
     _require(_job_reasons(cluster, jobs))
+    if cluster.scheduler.jobs is not None:
+        _require(_job_loop_reasons(cluster, jobs))
     return jobs
+
+
+def require_plain_filling(cluster: DirectCluster, recorder: Recorder, source: Source) -> None:
+    """Raise LeavesTableLoop unless each pod that fills a cluster can be decided at its arrival."""
+    assert cluster.setup.replay is not None
+    _require(_run_reasons(cluster, recorder, source))
+    _require(_policy_reasons(cluster.scheduler))
+    if cluster.setup.replay["batch"] > 1:
+        raise LeavesTableLoop("the pods come in batches")
+    if cluster.scheduler.jobs is not None or any(type(obj) is PriorityClass for obj in source.objects):
+        raise LeavesTableLoop("a job policy or a preemption may change where the pods fill the cluster")
 
 
 def _require(reasons: Iterator[str]) -> None:
@@ -54,8 +63,8 @@ def _run_reasons(cluster: DirectCluster, recorder: Recorder, source: Source) -> 
     assert setup.replay is not None
     if not Shortcut.TABLE_LOOP.is_on():
         yield f"{PLAIN_VARIABLE} is set"
-    if not setup.is_timed:
-        yield f"the mode is {setup.replay['mode']}"
+    if setup.replay["mode"] == "snapshot":
+        yield "the mode is snapshot"
     if setup.replay.get("horizon") is not None:
         yield "the replay has a horizon"
     if Estimates.model_validate(setup.replay.get("estimates", {})).source == "history":
@@ -68,10 +77,10 @@ def _run_reasons(cluster: DirectCluster, recorder: Recorder, source: Source) -> 
         yield "the trace has more than jobs and nodes"
     if any(taint.effect == NO_EXECUTE for node in source.nodes() for taint in node.spec.taints):
         yield "a node has a NoExecute taint"
-    if not cluster.can_have_rows:
+    if not cluster.starts_pods_at_binding:
         yield "the policy needs kubelets or admission for each pod"
-    if cluster.scheduler.cache.table.on_reserve is not None or recorder.pods.on_add:
-        yield "each placement is checked against rules that the policy could break"
+    if recorder.pods.on_add:
+        yield "a feature follows each pod"
 
 
 def _policy_reasons(scheduler: Scheduler) -> Iterator[str]:
@@ -112,20 +121,24 @@ def _plugin_reasons(framework: Framework) -> Iterator[str]:
 
 
 def _job_reasons(cluster: DirectCluster, jobs: TableJobs) -> Iterator[str]:
+    for template in jobs.templates:
+        if template.example.scheduler_name != jobs.framework.profile.scheduler_name:
+            yield "pods name another scheduler"
+        if needs_other_filters(template.example):
+            yield "pods have host ports, volumes or rules about other pods"
+        if template.needs_pre_filter and jobs.plain.is_gang.any() and cluster.scheduler.jobs is None:
+            yield "a PreFilter plugin may reject the pods of gangs"
+    if jobs.has_speeds and jobs.run_ns.min() <= 0:
+        yield "a job without a run time runs on nodes with speeds"
+
+
+def _job_loop_reasons(cluster: DirectCluster, jobs: TableJobs) -> Iterator[str]:
     examples = [template.example for template in jobs.templates]
-    higher = [pod for pod in examples if pod.priority > jobs.priorities.min()]
-    if jobs.framework.at["postFilter"] and any(pod.spec.preemption_policy != "Never" for pod in higher):
-        yield "jobs of a higher priority may preempt others"
-    for pod in examples:
-        yield from _template_reasons(jobs.framework, pod)
-    if cluster.processes.work is not None and not jobs.run_ns.all():
-        yield "a job without work runs on nodes with speeds"
-
-
-def _template_reasons(framework: Framework, pod: PodView) -> Iterator[str]:
-    if pod.scheduler_name != framework.profile.scheduler_name:
-        yield "pods name another scheduler"
-    if needs_other_filters(pod):
-        yield "pods have host ports, volumes or rules about other pods"
-    if pod.gpu is not None and pod.gpu.milli < WHOLE:
-        yield "pods share GPUs"
+    if cluster.scheduler.cache.table.on_reserve is not None:
+        yield "each placement under a job policy is checked against rules that it could break"
+    if any(map(jobs.may_preempt, examples)):
+        yield "a job policy may preempt jobs of a lower priority"
+    if any(pod.gpu is not None and pod.gpu.milli < WHOLE for pod in examples):
+        yield "pods share GPUs under a job policy"
+    if jobs.run_ns.min() < 0:
+        yield "the trace deletes pods under a job policy"

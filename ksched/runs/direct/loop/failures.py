@@ -6,18 +6,19 @@ all shortages of a template share one decision, so only the first calls the filt
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 
 import numpy as np
 
 from ksched.cluster.scheduler.progress import depends_on_time
 from ksched.cluster.scheduler.state import SchedulerState
-from ksched.framework import Decision, Outcome
+from ksched.framework import Decision, Framework, Outcome
 from ksched.framework.decide.evaluation import Rejected
 from ksched.framework.signing import RetrySigner
 from ksched.runs.direct.loop.table_jobs import TableJobs, TablePod, resource_filter
 from ksched.runs.direct.loop.waiting import Waiting
 from ksched.runs.direct.omitted import leave_table_loop
+from ksched.runs.recording.columns import NEVER
 from ksched.runs.recording.recorder import Recorder
 from ksched.tables import Memo
 from ksched.tables.arrays import IntArray
@@ -67,7 +68,9 @@ class Failures:
     def _record_decision(self, pod: TablePod, choice: Rejected) -> None:
         passed_pre_filter = choice.status is None and not choice.evaluation.outcome.narrowing
         is_shortage = choice.rejecting == self._only_fit or (passed_pre_filter and not self._jobs.fits_somewhere(pod))
-        if is_shortage and not self._recorder.keeps_decisions:
+        # The reason of a pod that still waits at the end is renewed, but that of a deleted one stays.
+        keeps_reason = self._recorder.keeps_decisions or self._jobs.run_ns[pod.number] == NEVER
+        if is_shortage and not keeps_reason:
             decision = self._shortage(pod, choice)
         else:
             decision = self._explain(choice)
@@ -80,6 +83,17 @@ class Failures:
         self._waiting.set_cause(pod.number, decision.plugins)
         self._waiting.lacks_resources[pod.number] = is_shortage and not pod.template.needs_pre_filter
         self._waiting.waits_for_time[pod.number] = depends_on_time(self._framework, cycle, decision.plugins)
+
+    def record_refusal(self, pod: TablePod, refuse: Callable[[], Rejected], *, needs_freed_node: bool) -> None:
+        """Record that a pod's gang has no room. Only the first such attempt needs the result of ``refuse``."""
+        if pod.earlier_attempts:
+            self.record_shortages(np.array([pod.number]))
+            return
+        decision = self._explain(refuse())
+        self._log.record(decision)
+        self._number_in_log[pod.number] = self._log.pod_number(pod)
+        self._waiting.set_cause(pod.number, decision.plugins)
+        self._waiting.lacks_resources[pod.number] = needs_freed_node
 
     def record_shortages(self, pods: IntArray) -> None:
         """Record a further attempt of some pods that still lack resources, given their numbers."""
@@ -97,12 +111,11 @@ class Failures:
         return decision
 
     def _explain(self, choice: Rejected) -> Decision:
-        decision = self._framework.decision(choice)
-        if decision.outcome is Outcome.ERROR or not decision.plugins:  # both are retried after their back-off
+        if self._jobs.may_preempt(choice.evaluation.pod):
+            leave_table_loop("a pod finds no node, and may preempt others")
+        decision = explained(self._framework, choice, self._recorder)
+        if not decision.plugins:  # it is retried after its back-off
             leave_table_loop(_NEEDS_TIMERS)
-        if self._recorder.keeps_decisions:  # for its part of the message
-            self._framework.post_filter(choice.evaluation.cycle, decision.pod, decision)
-        choice.evaluation.cycle.failure = None  # or only the garbage collector could free the cycle
         return decision
 
     def _spend(self, cycles: int) -> None:
@@ -110,3 +123,14 @@ class Failures:
         self._cycles += cycles
         if self._cycles > _FREE_CYCLES + _CYCLES_PER_POD * len(self._recorder.pods):
             leave_table_loop("many pods wait, and can be retried in bulk")
+
+
+def explained(framework: Framework, choice: Rejected, recorder: Recorder) -> Decision:
+    """Return the record of an attempt that found no node, and in which no plugin can make room."""
+    decision = framework.decision(choice)
+    if decision.outcome is Outcome.ERROR:
+        leave_table_loop(_NEEDS_TIMERS)
+    if recorder.keeps_decisions:  # for its part of the message
+        framework.post_filter(choice.evaluation.cycle, decision.pod, decision)
+    choice.evaluation.cycle.failure = None  # or only the garbage collector could free the cycle
+    return decision

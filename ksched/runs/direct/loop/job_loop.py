@@ -25,9 +25,9 @@ from ksched.framework.jobs.capacity import Placement
 from ksched.framework.jobs.columns import NEVER as NO_MORE
 from ksched.framework.jobs.planner import AWAITS_TURN
 from ksched.framework.jobs.states import ADMITTED
-from ksched.objects.gpu import device_annotations
 from ksched.runs.direct.loop.driver import TableDriver
 from ksched.runs.direct.loop.job_rows import JobRows, TraceRow
+from ksched.runs.direct.loop.placement import add_to_table
 from ksched.runs.direct.loop.table_jobs import TablePod
 from ksched.runs.direct.omitted import leave_table_loop
 from ksched.runs.jobs.ledger import CountedPods
@@ -299,7 +299,7 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
             if known is not None and not self._pod_needs_cycle[pod.number]:
                 node = known[position]
                 self.recorder.count_bindings(1)
-                self._jobs.add_to_table(pod, node)
+                add_to_table(self._table, pod, node)
             else:
                 choice = self._choose(pod)
                 if isinstance(choice, Rejected):
@@ -309,7 +309,7 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
             nodes.append(node)
             chosen_devices.append(devices)
         for pod, node, devices in zip(pods, nodes, chosen_devices, strict=True):
-            pod.bind(self._table.node_names[node], device_annotations(devices), self.kernel.now)
+            self._placer.bind(pod, node, devices)
         return nodes
 
     # -- what others see ------------------------------------------------------------------------------------

@@ -19,6 +19,7 @@ from ksched.framework.jobs.room import Kind
 from ksched.framework.jobs.states import RUNNING
 from ksched.framework.jobs.store import Job, service_rate
 from ksched.objects.wellknown import DEADLINE, ESTIMATED_RUN, REQUESTED_RUN
+from ksched.runs.direct.loop.placement import add_to_table
 from ksched.runs.direct.loop.table_jobs import TableJobs, TablePod
 from ksched.tables import Memo
 from ksched.tables.arrays import Int64Array
@@ -289,4 +290,4 @@ class JobRows:
                 self._table.add_pods(pods, row.placement.rows)
                 continue
             for pod, node in zip(pods, row.placement.rows):  # noqa: B905
-                self.jobs.add_to_table(pod, node)
+                add_to_table(self._table, pod, node)

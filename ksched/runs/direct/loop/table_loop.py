@@ -7,21 +7,25 @@ fact. The result tables are built from those after the run.
 
 from __future__ import annotations
 
+from functools import partial
+
 import numpy as np
 
 from ksched.cluster.priorities import END, SCHEDULE, SUBMIT
 from ksched.framework.decide.evaluation import Rejected
-from ksched.framework.events import ASSIGNED_POD_ADD, ASSIGNED_POD_DELETE
-from ksched.objects.gpu import device_annotations
+from ksched.framework.events import ASSIGNED_POD_ADD, ASSIGNED_POD_DELETE, ASSIGNED_POD_UPDATE
 from ksched.runs.direct.loop.driver import TableDriver
 from ksched.runs.direct.loop.failures import Failures
+from ksched.runs.direct.loop.gangs import Gangs
+from ksched.runs.direct.loop.placement import Devices
 from ksched.runs.direct.loop.table_jobs import TablePod
 from ksched.runs.direct.loop.waiting import Waiting
+from ksched.runs.direct.omitted import leave_table_loop
 from ksched.runs.recording.columns import NEVER
 from ksched.runs.recording.pod_log import FinalPods
 from ksched.tables.arrays import BoolArray, IntArray
 
-_Binding = tuple[TablePod, int, tuple[int, ...] | None]
+_Binding = tuple[TablePod, int, Devices]
 """A pod with the row of its node and its GPU devices."""
 
 
@@ -31,7 +35,8 @@ class TableLoop(TableDriver):
     def begin(self) -> None:
         self._open_books()
         jobs = self._jobs
-        self._waiting = Waiting(jobs.priorities, self._scheduler.queue, self.kernel, self._schedule)
+        self._gangs = Gangs(jobs)
+        self._waiting = Waiting(jobs.priorities, self._gangs, self._scheduler.queue, self.kernel, self._schedule)
         self._failures = Failures(jobs, self._waiting, self._scheduler.state, self.recorder)
         self._scheduler.state.dispatcher = self._waiting
         self._books.take_counted_pods(self._waiting)
@@ -45,26 +50,42 @@ class TableLoop(TableDriver):
         self.kernel.call_at(jobs.submit_ns.item(0), self._submit_due, priority=SUBMIT)
         self._begin_samples()
 
-    # -- the three steps ------------------------------------------------------------------------------------
+    # -- ends, arrivals and attempts ------------------------------------------------------------------------
 
     def _finish(self, pod: TablePod) -> None:
         """End a pod, and wake those that its node may help."""
-        self._scheduler.events.rows_gone([pod], succeeded=True)
+        self._scheduler.events.row_gone(pod)
         self._books.count(ended=1)
         if self._waiting.pods:
             self._freed.add(self._node.item(pod.number))
             self._waiting.cluster_changed(ASSIGNED_POD_DELETE)
+
+    def _delete(self, pod: TablePod) -> None:
+        """Delete a pod at the time that the trace gives, whether it runs or waits."""
+        self._end_ns[pod.number] = self.kernel.now
+        if pod.node_name:
+            # It is marked for deletion first. The pods that this wakes are ahead of the others in a tie.
+            self._waiting.cluster_changed(ASSIGNED_POD_UPDATE)
+            self._finish(pod)
+        else:
+            self._waiting.remove(pod.number)
+            self._books.count_withdrawn()
+        self._end.happened()
 
     def _submit_due(self) -> None:
         """Create the pods of this instant, and schedule them."""
         submit_ns = self._jobs.submit_ns
         while self._submitted < self._total and submit_ns.item(self._submitted) == self.kernel.now:
             size = self._jobs.plain.sizes.item(self._submitted)
+            delete_ns = self._jobs.plain.delete_ns.item(self._submitted)
             self._count_submission()
             self._books.count(submitted=size)
             for number in range(self._arrived, self._arrived + size):
                 pod = self._waiting.pods[number] = self._jobs.pod(number)
                 self._waiting.new.append(pod)
+                if delete_ns != NEVER:
+                    self._end.expect()
+                    self.kernel.call_at(delete_ns, self._delete, pod, priority=END)
             self._arrived += size
 
         if self._submitted < self._total:
@@ -80,13 +101,11 @@ class TableLoop(TableDriver):
         """Try the new pods and the waiting ones that are due, and start those that find a node."""
         placed: list[_Binding] = []
         ready, new, backing_off = self._waiting.take_due()
-        if len(ready):
-            self._try_in_order(ready, placed)
+        self._try_in_order(ready, placed, are_active=True)
         for pod in new:
             if not self._attempt(pod, placed):
                 self._waiting.park(np.array([pod.number]))
-        if len(backing_off):
-            self._try_in_order(backing_off, placed)
+        self._try_in_order(backing_off, placed, are_active=False)
         self._freed.clear()
 
         for pod, row, devices in placed:
@@ -98,28 +117,43 @@ class TableLoop(TableDriver):
 
     # -- scheduling -----------------------------------------------------------------------------------------
 
-    def _try_in_order(self, pods: IntArray, placed: list[_Binding]) -> None:
-        """Try some pods, given their numbers. Those that still lack resources fail without a call of any plugin."""
+    def _try_in_order(self, pods: IntArray, placed: list[_Binding], *, are_active: bool) -> None:
+        """Try some pods, given their numbers, and the rest of each gang whose first pod finds a node."""
+        while len(pods):
+            first, pods = self._try_until_gang(pods, placed)
+            if first is not None:
+                pods = self._waiting.with_followers(first, pods, are_active=are_active)
+
+    def _try_until_gang(self, pods: IntArray, placed: list[_Binding]) -> tuple[TablePod | None, IntArray]:
+        """Try pods until the first of a gang that has waited finds a node. Return that, and the pods that are left.
+
+        Those that still lack resources fail without a call of any plugin.
+        """
         waiting = self._waiting
         has_failed = np.ones(len(pods), dtype=np.bool_)
+        first = None
         tried = 0
         positions = self._may_start(pods).nonzero()[0]
-        while len(positions):
+        while len(positions) and first is None:
             position = positions.item(0)
             positions = positions[1:]
             if position > tried:
                 self._failures.record_shortages(pods[tried:position])
             tried = position + 1
-            number = pods.item(position)
-            if self._attempt(waiting.pods[number], placed):
+            pod = waiting.pods[pods.item(position)]
+            if self._attempt(pod, placed):
                 has_failed[position] = False
-            elif waiting.lacks_resources[number] and len(positions):  # the freed nodes are filling up
+                if pod.earlier_attempts and self._gangs.is_first(pod):
+                    first = pod
+            elif waiting.lacks_resources[pod.number] and len(positions):  # the freed nodes are filling up
                 positions = positions[self._may_start(pods[positions])]
-        if tried < len(pods):
+        if first is None and tried < len(pods):
             self._failures.record_shortages(pods[tried:])
-        failed = pods[has_failed]
+            tried = len(pods)
+        failed = pods[:tried][has_failed[:tried]]
         if len(failed):
             waiting.park(failed)
+        return first, pods[tried:]
 
     def _may_start(self, pods: IntArray) -> BoolArray:
         """Mark the pods that are worth an attempt. One that lacked resources can fit only on a node just freed."""
@@ -131,30 +165,43 @@ class TableLoop(TableDriver):
     def _attempt(self, pod: TablePod, placed: list[_Binding]) -> bool:
         """Filter and score the nodes for a pod, and reserve the best. Return whether there was one."""
         pod.earlier_attempts = self._waiting.attempts.item(pod.number)
+        is_in_gang = self._gangs.keeps_together(pod)
+        if is_in_gang and (refusal := self._gangs.refusal(pod)) is not None:
+            self._books.pods.follow_attempts(pod)
+            refuse = partial(self._placer.refuse, pod, refusal)
+            self._failures.record_refusal(pod, refuse, needs_freed_node=self._gangs.needs_freed_node)
+            return False
+
         choice = self._choose(pod)
         if isinstance(choice, Rejected):
+            if is_in_gang:
+                leave_table_loop("a pod finds no node, although its gang seemed to have room")
             self._books.pods.follow_attempts(pod)
             self._failures.record(pod, choice)
             return False
+        if self._table.on_reserve is not None:  # its checks look the pod up in the log
+            self._books.pods.follow_attempts(pod)
         placed.append((pod, choice.row, self._reserve(pod, choice)))
         self._waiting.attempts[pod.number] += 1
         return True
 
-    def _start(self, pod: TablePod, row: int, devices: tuple[int, ...] | None) -> None:
-        """Bind a pod, and schedule its end."""
+    def _start(self, pod: TablePod, row: int, devices: Devices) -> None:
+        """Bind a pod, and schedule its end unless the trace deletes it."""
         now = self.kernel.now
-        pod.bind(self._table.node_names[row], device_annotations(devices), now)
-        self._scheduler.events.rows_bound([pod])
+        self._placer.bind(pod, row, devices)
+        self._scheduler.events.row_bound(pod)
         run_ns = self._jobs.duration_ns(pod.number, row)
-        self.kernel.call_at(now + run_ns, self._finish, pod, priority=END)
+        if run_ns != NEVER:
+            self.kernel.call_at(now + run_ns, self._finish, pod, priority=END)
+            self._end_ns[pod.number] = now + run_ns
 
         self._start_ns[pod.number] = now
-        self._end_ns[pod.number] = now + run_ns
         self._node[pod.number] = row
         del self._waiting.pods[pod.number]
-        if pod.earlier_attempts:
-            self._books.pods.forget_attempts(pod)
+        self._books.pods.forget_attempts(pod)
         self._books.count(started=1)
 
     def _results(self) -> FinalPods:
+        if any(map(self._gangs.keeps_together, self._waiting.pods.values())):
+            leave_table_loop("a gang never starts, and its plugin has to say why")
         return self._jobs.results(self._start_ns, self._end_ns, self._node, self._waiting.attempts)

@@ -13,7 +13,9 @@ import numpy as np
 from ksched.cluster.priorities import SCHEDULE
 from ksched.cluster.scheduler.dispatch import Dispatcher
 from ksched.framework import ClusterEvent, SchedulingQueue
+from ksched.framework.events import UNSCHEDULED_POD_DELETE
 from ksched.framework.queue.requeueing import BACKOFF_FLUSH_PERIOD, UNSCHEDULABLE_FLUSH_PERIOD
+from ksched.runs.direct.loop.gangs import Gangs
 from ksched.runs.direct.loop.table_jobs import TablePod
 from ksched.runs.direct.omitted import leave_table_loop
 from ksched.runs.jobs.ledger import CountedPods
@@ -37,7 +39,7 @@ class Waiting(Dispatcher, CountedPods):
     """
 
     def __init__(
-        self, priorities: Int64Array, queue: SchedulingQueue, kernel: Kernel, turn: Callable[[], None]
+        self, priorities: Int64Array, gangs: Gangs, queue: SchedulingQueue, kernel: Kernel, turn: Callable[[], None]
     ) -> None:
         count = len(priorities)
         self.pods: dict[int, TablePod] = {}
@@ -55,6 +57,8 @@ class Waiting(Dispatcher, CountedPods):
         self._parked = _NONE
         """In the order of their last attempts."""
         self._woken: list[IntArray] = []
+        self._gangs = gangs
+        self._has_gangs = bool(gangs.follows.any())
         self._queue = queue
         self._kernel = kernel
         self._turn = turn
@@ -75,13 +79,39 @@ class Waiting(Dispatcher, CountedPods):
         """Count a failed attempt of some pods, and let them wait."""
         self.attempts[pods] += 1
         self._tried_ns[pods] = self._kernel.now
+        if self._has_gangs:
+            pods = pods[~self._gangs.follows[pods]]
         self._parked = np.concatenate([self._parked, pods])
+
+    def with_followers(self, first: TablePod, due: IntArray, *, are_active: bool) -> IntArray:
+        """Add the rest of a gang, which its ``first`` pod has activated, to the pods that are ``due`` after that one.
+
+        The rest was last tried at its arrival. Active pods that were last tried at that same instant come before it.
+        """
+        followers = np.arange(first.number + 1, first.number + first.gang_min)
+        self.lacks_resources[followers] = False
+        position = 0
+        if are_active:
+            is_as_old = (self._tried_ns[due] == self._tried_ns[followers[0]]) & (self.attempts[due] > 0)
+            if self._ranks is not None:
+                is_as_old &= self._ranks[due] == self._ranks[first.number]
+            position = int(np.count_nonzero(is_as_old))
+        return np.insert(due, position, followers)
+
+    def remove(self, pod: int) -> None:
+        """Forget a pod that the trace deletes."""
+        del self.pods[pod]
+        self.new = [other for other in self.new if other.number != pod]
+        self._woken = [pods[pods != pod] for pods in self._woken]
+        self._parked = self._parked[self._parked != pod]
+        if self._queue.awaits(UNSCHEDULED_POD_DELETE):
+            self.cluster_changed(UNSCHEDULED_POD_DELETE)
 
     def cluster_changed(self, event: ClusterEvent) -> None:
         """Give a turn to the parked pods that an event may help."""
         by_cause = self._helped.get(event)
         if by_cause is None:
-            helped = [self._queue.interest(event).helps_all(plugins) for plugins in self._causes]
+            helped = [self._helps(event, plugins) for plugins in self._causes]
             if None in helped:
                 leave_table_loop("a plugin has queueing hints")
             by_cause = self._helped[event] = np.array(helped if any(helped) else [])
@@ -92,6 +122,14 @@ class Waiting(Dispatcher, CountedPods):
             self._woken.append(self._parked[is_helped])
             self._parked = self._parked[~is_helped]
             self.request_turn()
+
+    def _helps(self, event: ClusterEvent, plugins: frozenset[str]) -> bool | None:
+        """Return whether an event may help a pod that some plugins rejected; None if that depends on the pod."""
+        interest = self._queue.interest(event)
+        # Its hints select the first pod of each gang, and no other is parked.
+        if plugins and plugins == self._gangs.plugins:
+            return bool(plugins - interest.ignoring)
+        return interest.helps_all(plugins)
 
     def request_turn(self) -> None:
         """Ask for a turn after the other events of this instant."""

@@ -45,7 +45,13 @@ class Bench:
     def end(self, job, *, interrupted=False, succeeded=False):
         for uid in job.nodes:
             self.table.remove_pod(uid)
-        self.store.remove(list(job.pods), interrupted=interrupted, succeeded=succeeded)
+        self.remove(*job.pods, interrupted=interrupted, succeeded=succeeded)
+
+    def remove(self, *uids, interrupted, succeeded=False):
+        for uid in uids:
+            if succeeded:
+                self.store.mark_succeeded(uid)
+            self.store.remove(uid, interrupted=interrupted)
 
     def wait(self, seconds):
         self.store.sync(self.now)

@@ -321,7 +321,7 @@ def test_filters_see_the_pods_that_stay_but_not_those_that_leave():
     bench = bench_of([4, 4], pod("a", 1, "n0", **ports), pod("b", 1, "n1", **ports), plugins=[NodePorts])
     bench.submit(pod("c", **ports))
     assert not bench.plan().start(2, among=[True, True])
-    bench.store.remove(["default/b"], interrupted=True)
+    bench.remove("default/b", interrupted=True)
     bench.planner.leaving["default/b"] = Leaving("n1", 0, SECOND)
     plan = bench.plan()
     assert (plan.room(1).tolist(), plan.start(1, among=[True, True]), plan.nodes(1).tolist()) == ([3, 4], True, [1])

@@ -127,11 +127,11 @@ def test_a_gang_completes_only_if_each_lost_pod_has_been_replaced(replaced, comp
     bench = logging_bench()
     bench.store.add(pods := [member(f"a{index}", index) for index in range(3)], 0)
     for lost in pods[:2]:
-        bench.store.remove([lost.uid], interrupted=True)
+        bench.remove(lost.uid, interrupted=True)
     for index in replaced:
         bench.store.add([new := member("new", index)], 0)
-        bench.store.remove([new.uid], interrupted=False, succeeded=True)
-    bench.store.remove([pods[2].uid], interrupted=False, succeeded=True)
+        bench.remove(new.uid, interrupted=False, succeeded=True)
+    bench.remove(pods[2].uid, interrupted=False, succeeded=True)
     assert bench.jobs().completed.pods.tolist() == completed
 
 
@@ -241,7 +241,7 @@ def test_admitted_pods_count_once_they_have_a_node_and_starting_ones_at_once():
     assert values(jobs, "size", "admitted", "stalled") == [[1], [2], [True]]
     assert (job.held_back(), plan.size_limits.tolist(), plan.waiting.tolist()) == (others, [1], [False])
     assert plan.start(0, 2) is False
-    bench.store.remove([second.uid], interrupted=False)
+    bench.remove(second.uid, interrupted=False)
     job.start = Start(["n0", "n0"], job.shapes[:2], None, False, 0)
     bench.planner.store.states.move(job, STARTING)
     plan, jobs = bench.planner.plan(0)
@@ -322,8 +322,8 @@ def test_workers_add_to_the_size_and_the_speed_but_not_to_the_submitted_pods():
     bench.wait(4)
     found = values(bench.jobs(), "size", "pods", "ran_s", "done_s", "service")
     assert (found, job.own, bench.store.has_workers) == ([[6], [4], [6], [2 + 4 * 1.25], [2 * 4 + 4 * 6]], 4, True)
-    bench.store.remove(["default/a-0", "default/a-1", "default/a-2", "default/a-3"], interrupted=False, succeeded=True)
-    bench.store.remove(["default/x", "default/y"], interrupted=True)
+    bench.remove("default/a-0", "default/a-1", "default/a-2", "default/a-3", interrupted=False, succeeded=True)
+    bench.remove("default/x", "default/y", interrupted=True)
     assert (bench.jobs().completed.pods.tolist(), bench.store.by_key) == ([4], {})
 
 
