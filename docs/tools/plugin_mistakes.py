@@ -9,6 +9,8 @@ from typing import Any, ClassVar
 import numpy as np
 from pydantic import BaseModel
 
+from ksched.framework import DefaultNormalizer
+
 
 class Misspelt:
     """named: implements no extension point"""
@@ -25,6 +27,21 @@ class WithoutCycle:
     name = "WithoutCycle"
 
     def score(self, pod, nodes):
+        return np.full(len(nodes), 50)
+
+
+class HalfMisspelt:
+    """named: is never called; did you mean
+
+    Helper methods that the class calls may have any other name than a hook's.
+    """
+
+    name = "HalfMisspelt"
+
+    def filter(self, cycle, pod, nodes):
+        return nodes.free("cpu") >= pod.request("cpu")
+
+    def scores(self, cycle, pod, nodes):
         return np.full(len(nodes), 50)
 
 
@@ -94,29 +111,21 @@ class Clock:
         return np.full(len(nodes), cycle.now % 100)
 
 
-class Bytes:
+class Negative:
     """in_range: expected a finite number from 0 to 100
 
-    Add `normalizer = MinMaxNormalizer()` to the class to scale raw values.
+    `MinMaxNormalizer` takes negative numbers. Beside other scores, a plugin without a normaliser needs this range too.
     """
 
-    name = "Bytes"
+    name = "Negative"
+    normalizer = DefaultNormalizer()
 
     def score(self, cycle, pod, nodes):
-        return nodes.free("memory")
-
-
-class Fractions:
-    """in_range: scores go from 0 to 1"""
-
-    name = "Fractions"
-
-    def score(self, cycle, pod, nodes):
-        return nodes.free("cpu").clip(0) / np.maximum(nodes.allocatable("cpu"), 1)
+        return nodes.free("cpu") - 4000
 
 
 class NothingByNothing:
-    """in_range: is nan after normalisation"""
+    """in_range: is nan, expected a finite number"""
 
     name = "NothingByNothing"
 
@@ -390,20 +399,17 @@ class AsInManifests:
         return {"cpu": "500m"}
 
 
-class HalfMisspelt:
+class British:
     """warning: is never used; did you mean
 
-    Check the spelling of methods and of `normalizer`, `node_local` and `Args`. Helper methods that the class calls may
-    have any name.
+    Check the spelling of `normalizer`, `node_local` and `Args`.
     """
 
-    name = "HalfMisspelt"
+    name = "British"
+    normaliser = DefaultNormalizer()
 
-    def filter(self, cycle, pod, nodes):
-        return nodes.free("cpu") >= pod.request("cpu")
-
-    def scores(self, cycle, pod, nodes):
-        return np.full(len(nodes), 50)
+    def score(self, cycle, pod, nodes):
+        return nodes.allocatable("cpu")
 
 
 class Opposite:

@@ -8,6 +8,7 @@ import pandas as pd
 from rich.table import Table
 from rich.text import Text
 
+from ksched.common.points import points_text
 from ksched.common.terminal import Console, indented, plain_table
 from ksched.objects.resources import CPU, MEMORY, shown
 
@@ -72,8 +73,9 @@ def _scores(side: str, decision: DecisionDiff) -> Table:
     table = plain_table(f"{side}: node", numbers=("total", *plugins))
     table.add_column("")
     for node, evaluation in evaluations:
-        points = [str(evaluation.scores[plugin].points) if plugin in evaluation.scores else "" for plugin in plugins]
-        total = "" if evaluation.total is None else str(evaluation.total)
+        scores = evaluation.scores
+        points = [points_text(scores[plugin].points) if plugin in scores else "" for plugin in plugins]
+        total = "" if evaluation.total is None else points_text(evaluation.total)
         why = evaluation.reason or ("" if evaluation.looked_at else "not evaluated")
         style = "green" if choice is not None and node == choice.node else None
         table.add_row(node, total, *points, why, style=style)

@@ -15,6 +15,7 @@ from rich.padding import Padding
 from rich.text import Text
 
 from ksched.common import nouns
+from ksched.common.points import points_text
 from ksched.common.terminal import Console, indented, plain_table
 from ksched.experiments.inspection.manifests.missing import command
 from ksched.experiments.inspection.stored_explanation import StoredExplanation
@@ -179,9 +180,9 @@ def _ranking_table(explanation: Explanation, shown: pd.DataFrame, width: int) ->
     longest = max(len(name) for name in shown["node"])
     fits = 2 + longest + len("total") + sum(2 + len(plugin) for plugin in plugins) <= width
     table = plain_table("node", numbers=(name if fits else fold(name, _HEADER_WIDTH) for name in ("total", *plugins)))
-    for row in shown.itertuples(index=False):
-        style = "green" if row[0] == explanation.decision.node else None
-        table.add_row(*(Text(str(cell)) for cell in row), style=style)
+    for node, *points in shown.itertuples(index=False):
+        style = "green" if node == explanation.decision.node else None
+        table.add_row(Text(node), *map(points_text, points), style=style)
     return indented(table)
 
 
@@ -193,9 +194,9 @@ def _detail_table(explanation: Explanation, names: list[str]) -> RenderableType:
         label = name
         mine = scores[scores["node"] == name]
         for _, plugin, raw, normalized, weight, points in mine.itertuples(index=False):
-            table.add_row(Text(label, style=style), plugin, _number(raw), *map(str, (normalized, weight, points)))
+            table.add_row(Text(label, style=style), plugin, *map(points_text, (raw, normalized, weight, points)))
             label = ""
-        total = Text(str(mine["points"].sum()), style=style or "bold")
+        total = Text(points_text(mine["points"].sum()), style=style or "bold")
         table.add_row("", Text("total", style=style), "", "", "", total)
     return indented(table)
 
@@ -234,13 +235,11 @@ def _choice(explanation: Explanation, seed: int | None) -> Text:
         return text.append(f", planned by {explanation.planned_by}")
     if decision.feasible == 1:
         return text.append(", the only feasible node")
+    assert decision.score is not None
+    total = points_text(decision.score)
     if decision.tied > 1:
         by = "" if seed is None else f" (seed {seed})"
-        return text.append(f", drawn{by} from {nouns.count(decision.tied, 'node')} with {decision.score} points")
+        return text.append(f", drawn{by} from {nouns.count(decision.tied, 'node')} with {total} points")
     beaten = next(name for name in explanation.ranking()["node"] if name != decision.node)
-    ahead = int(explanation.ranking()["total"].iloc[0] - explanation.ranking()["total"].iloc[1])
-    return text.append(f" with {decision.score} points, {ahead} ahead of {beaten}")
-
-
-def _number(value: float) -> str:
-    return f"{value:.6g}" if value % 1 else f"{value:.0f}"
+    ahead = points_text(explanation.ranking()["total"].iloc[0] - explanation.ranking()["total"].iloc[1])
+    return text.append(f" with {total} points, {ahead} ahead of {beaten}")

@@ -15,7 +15,6 @@ from rich.table import Table
 from ksched.cli.explain_text import print_explanation
 from ksched.common.accounting.names import (
     FILTER_EFFECTS,
-    OFFERING_EFFECTS,
     REQUEST_EFFECTS,
     RULE_EFFECTS,
     SCORE_EFFECTS,
@@ -41,7 +40,7 @@ _TABLES = (
     ("requests", ["requests"], REQUEST_EFFECTS),
     ("filter", ["filter"], FILTER_EFFECTS),
     ("score", ["score", TIE_BREAK], SCORE_EFFECTS),
-    ("score for offerings", ["offeringScore"], OFFERING_EFFECTS),
+    ("score for offerings", ["offeringScore"], SCORE_EFFECTS),
     ("consolidation", ["consolidation"], RULE_EFFECTS),
 )
 

@@ -9,9 +9,10 @@ from functools import lru_cache
 from operator import attrgetter
 from typing import NamedTuple, overload
 
+from ksched.common.points import plain_points
 from ksched.framework.decide.verdicts import Rejection, Verdicts
 from ksched.tables import PodView
-from ksched.tables.arrays import AnyArray, Int64Array
+from ksched.tables.arrays import AnyArray
 
 
 class Outcome(Enum):
@@ -38,21 +39,21 @@ class Candidate:
     """A feasible node with its total and each plugin's weighted score."""
 
     node: str
-    total: int
-    scores: dict[str, int]
+    total: float
+    scores: dict[str, float]
 
 
 @dataclass(frozen=True, slots=True)
 class ScoreDetail:
-    """A Score plugin or extender over the feasible nodes: ``raw`` as returned, and ``normalized`` int64 0..100."""
+    """A Score plugin or extender over the feasible nodes: ``raw`` as returned, and ``normalized`` to points."""
 
     plugin: str
     weight: int
     raw: AnyArray
-    normalized: Int64Array
+    normalized: AnyArray
 
     @property
-    def weighted(self) -> Int64Array:
+    def weighted(self) -> AnyArray:
         """The plugin's contribution to the total."""
         return self.normalized * self.weight
 
@@ -66,7 +67,7 @@ class Ranking(Sequence[Candidate]):
     __slots__ = ("_candidates", "nodes", "plugins", "scores", "totals")
 
     def __init__(
-        self, nodes: list[str], totals: list[int], plugins: tuple[tuple[str, int], ...], scores: list[int]
+        self, nodes: list[str], totals: list[float], plugins: tuple[tuple[str, int], ...], scores: list[float]
     ) -> None:
         self.nodes = nodes
         self.totals = totals
@@ -99,7 +100,8 @@ class Ranking(Sequence[Candidate]):
 
     def _candidate(self, rank: int) -> Candidate:
         scores = zip(self.plugins, self.scores[rank :: len(self)], strict=True)
-        return Candidate(self.nodes[rank], self.totals[rank], {name: weight * one for (name, weight), one in scores})
+        points = {name: plain_points(weight * score) for (name, weight), score in scores}
+        return Candidate(self.nodes[rank], plain_points(self.totals[rank]), points)
 
     def __len__(self) -> int:
         return len(self.nodes)
@@ -143,7 +145,7 @@ class Decision:
     evaluated: int
     feasible: int = 0
     node: str | None = None
-    score: int | None = None
+    score: float | None = None
     tied: int = 0
     top: Sequence[Candidate] = ()
     tally: Tally | None = None

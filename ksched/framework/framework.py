@@ -15,6 +15,7 @@ from typing import Any
 
 import numpy as np
 
+from ksched.common.points import plain_points
 from ksched.framework.binding_cycle import BindingCycle, failure
 from ksched.framework.configure.profile import Profile
 from ksched.framework.cycle import Cycle
@@ -227,20 +228,24 @@ class Framework(BindingCycle):
         """
         if not self.table.n:
             return self._without_nodes(pod, cycle)
-        effects = self.effects if self.effects is not None and self.effects.samples(pod) else None
+        effects = self.effects
+        is_sampled = effects is not None and effects.samples(pod)
 
         evaluation = self._evaluation_to_place(pod, cycle, with_room)
         status = evaluation.pre_filter(checks_gang=checks_gang).status
         choice: Placed | Rejected
         if status is not None:
             choice = Rejected(evaluation, status=status)
-        elif effects is not None:  # the effects of single plugins show only in the separate steps
+        elif is_sampled or (effects is not None and effects.idle_scores):
+            # The effects of single plugins show only in the separate steps.
             choice = self._filter_and_score(evaluation)
         else:
             choice = self._best_in_one_step(evaluation) or self._filter_and_score(evaluation)
 
-        if effects is not None:
+        if effects is not None and is_sampled:
             effects.count(choice)
+        if effects is not None and (effects.idle_filters or effects.idle_scores):
+            effects.note_effects(choice)
         if self.node_local_check is not None:
             self.node_local_check.after_decision(choice)
         return choice
@@ -326,10 +331,15 @@ class Framework(BindingCycle):
             if not len(rows) or evaluation.pre_filter().status is not None:
                 return None
             filtered = self.filter_rows(evaluation, rows)
+            self.note_rejections(evaluation, filtered)
             if not filtered.count:
                 return None
             scored = self._score(evaluation, filtered)
-        return self.break_tie(scored.rows, cycle, best(scored.totals))
+        tied = best(scored.totals)
+        row = self.break_tie(scored.rows, cycle, tied)
+        if self.effects is not None:
+            self.effects.note_effects(Placed(evaluation, row, scored, tied))
+        return row
 
     def rejection(self, pod: PodView, cycle: Cycle, *, without: frozenset[str] = frozenset()) -> Decision | None:
         """Return what :meth:`schedule` would decide if the pod fits nowhere, or else None. Nothing is scored.
@@ -342,15 +352,22 @@ class Framework(BindingCycle):
         evaluation = self.evaluation(pod, cycle)
         outcome = evaluation.pre_filter()
         if outcome.status is not None:
+            self.note_rejections(evaluation)
             cycle.failure = Failure(evaluation, None, None)
             return self._rejected_everywhere(decision, outcome.status)
         if without:
             evaluation.outcome = replace(outcome, skipped=outcome.skipped | without)
         filtered = self._filter(evaluation, None)
+        self.note_rejections(evaluation, filtered)
         if filtered.count or outcome.node_names is not None or self.verdicts.error(filtered.nodes_by_verdict):
             return None
         self._record_misfit(decision, evaluation, filtered, None)
         return decision
+
+    def note_rejections(self, evaluation: Evaluation, filtered: Filtered | None = None) -> None:
+        """Report what the filters did outside :meth:`choose`, so that none that acts only there is called idle."""
+        if self.effects is not None:
+            self.effects.note_rejections(evaluation.outcome, filtered)
 
     def _without_nodes(self, pod: PodView, cycle: Cycle) -> Rejected:
         """Reject a pod in an empty cluster. Report missing quota first, or autoscalers would add a node."""
@@ -465,7 +482,7 @@ class Framework(BindingCycle):
         place = choice.row if len(scored.rows) == self.table.n else int(scored.rows.searchsorted(choice.row))
         decision.outcome = Outcome.SCHEDULED
         decision.node = self.table.node_names[choice.row]
-        decision.score = scored.totals.item(place)
+        decision.score = plain_points(scored.totals.item(place))
         decision.tied = len(choice.best)
         if top > 0:
             places = selection.top(scored.totals, np.asarray(choice.best[:top]), top).tolist()
@@ -476,7 +493,7 @@ class Framework(BindingCycle):
     def _ranking(self, scored: Scored, places: list[int]) -> Ranking:
         rows = places if len(scored.rows) == self.table.n else [*map(scored.rows.item, places)]
         plugins = []
-        scores: list[int] = []
+        scores: list[float] = []
         for part in scored.parts:
             plugins.append((part.name, part.weight))
             if isinstance(part, ScoresOfRows) and part.rows is scored.rows:

@@ -31,8 +31,8 @@ class Normalizer(Protocol):
 class DefaultNormalizer:
     """Scale by the maximum to 0..100, optionally reversed (upstream: helper.DefaultNormalizeScore).
 
-    Integer arithmetic truncates as Go's does; floats stay floats. If the maximum is 0 all rows get 0, or 100 when
-    reversed.
+    Integer arithmetic truncates as Go's does, so the scheduler passes a user's scores as floats. If the maximum is 0
+    all rows get 0, or 100 when reversed.
     """
 
     def __init__(self, *, reverse: bool = False) -> None:

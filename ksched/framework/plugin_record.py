@@ -7,22 +7,28 @@ the plugin, or a *promise*, which lets a shortcut leave out calls. A subclass ma
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from functools import cached_property
 from numbers import Real
 from typing import Any, NamedTuple
 
+from ksched.common.entry_points import is_shipped_module
 from ksched.errors import KschedError
 from ksched.framework.diagnostics.mistakes import checked_hooks, plugin_error
 from ksched.framework.normalizers import Normalizer
 from ksched.framework.protocols import JOB_STAGES, POINTS, has_method, is_shipped
+from ksched.framework.score_scale import INTEGER_SCALE, ScoreScale
 from ksched.tables import PodView
 
 _PROMISED_METHODS = ("required_resources", "concerns")
 """These are called only for a plugin that makes the promise which names them."""
 _HOOKS = (*checked_hooks(), *_PROMISED_METHODS)
 _PROMISING_HOOKS = frozenset({"is_dormant", "retry_signature"})
+_SCORING_HOOKS = {
+    "score": ("score", "normalize_score"),
+    "placementScore": ("score_placement", "normalize_placement_score"),
+}
 _DEFAULT_BATCH_SIZE = 100
 
 
@@ -107,6 +113,8 @@ class PluginRecord:
     """The declarations whose values here are ksched's, since the plugin's have proved wrong."""
     masking_methods: set[str] = field(default_factory=set)
     """The methods that have returned a masked array for normalisation. Other plugins are spared the search for one."""
+    scale: ScoreScale = INTEGER_SCALE
+    """How its scores of nodes become points, which depends on the other scores of its profile."""
 
     node_local: bool = _setting()
     """A node's result depends only on that node and the pod's signature. It is inherited, since runs check it."""
@@ -191,6 +199,19 @@ class PluginRecord:
     def implements(self, point: str) -> bool:
         """Return whether the plugin has the hook of an extension point."""
         return POINTS[point] in self.hooks
+
+    def scale_at(self, point: str, weights: Sequence[int]) -> ScoreScale:
+        """Return the scale of its scores at a scoring point. ``weights`` are those of all scores that add up there."""
+        hooks = self.hooks.intersection(_SCORING_HOOKS[point])
+        # A subclass that only inherits a built-in score has to decide as its base does.
+        modules = (getattr(getattr(self.instance, hook), "__module__", None) or "" for hook in hooks)
+        if all(map(is_shipped_module, modules)):
+            return INTEGER_SCALE
+        if len(weights) > 1:
+            return ScoreScale.among_others(sum(weights))
+        if point == "score" and self.normalizer is not None:
+            return ScoreScale()
+        return ScoreScale.of_any_range(weights[0])
 
     def call(self, hook: str, *args: Any) -> Any:
         """Call a hook. An exception becomes a PluginError with the original as its cause."""

@@ -366,8 +366,9 @@ class ScorePlugin(Protocol):
     """Returns an int64 or float64 per row. A node-local plugin is given any rows, every other exactly the feasible
     ones. There is always at least one.
 
-    After normalisation the score of every feasible node must be finite and within 0..100. In a masked array, masked
-    nodes get 0, and the others are normalised without them and mapped onto 1..100.
+    After normalisation the score of every feasible node must be finite, and within 0..100 unless it is the policy's
+    only score. Fractions count. In a masked array, masked nodes get the lowest score, and the others are normalised
+    without them; a range of 0..100 is then mapped onto 1..100.
     """
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Scores: ...
@@ -492,7 +493,7 @@ class PlacementScorePlugin(Protocol):
     """Scores a feasible placement of a group; called only if there are several.
 
     ``normalize_placement_score(cycle, group, scores)``, if the plugin has it, turns the scores of all placements into
-    0..100. Without it, raw scores must be in that range.
+    0..100. Without it, raw scores must be in that range, unless the policy has no other score of placements.
     """
 
     def score_placement(self, cycle: Cycle, group: PodGroupInfo, placement: PodGroupAssignments) -> float: ...

@@ -10,6 +10,7 @@ import numpy as np
 
 from ksched.cluster.scheduler.attempt import Considered
 from ksched.cluster.scheduler.stepper import Stepper
+from ksched.common.points import plain_points
 from ksched.errors import InputError
 from ksched.experiments.study.facts import Purpose
 from ksched.framework import Cycle, Outcome, Status
@@ -78,7 +79,8 @@ class _NodeRun(PausedRun):
         self.decision = decision = self._considered.decision
         if is_valid(action, self.mask):
             place, top, kept = self._ranked.index(action), self._top, self._scheduler.config.candidates
-            decision.node, decision.score = top.nodes[place], top.totals[place]
+            decision.node = top.nodes[place]
+            decision.score = plain_points(top.totals[place])
             decision.top = top.select([place, *range(place), *range(place + 1, len(top))][:kept])
             self._stepper.decide(self._considered)
         else:

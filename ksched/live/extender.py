@@ -47,11 +47,12 @@ from ksched.live.watchdog import Watchdog
 from ksched.objects import Node, Pod
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.tables import PodView
-from ksched.tables.arrays import Int64Array, IntArray
+from ksched.tables.arrays import AnyArray, Int64Array, IntArray
 from ksched.tables.known_names import KnownNames
 from ksched.tables.unknown_names import UnknownNames
 
 MAX_PRIORITY = 10
+_HEADROOM = 32
 _MOMENT_S = 0.05
 _CATCH_UP_S = 1.0
 """The longest wait for the watches. kube-scheduler gives up on a call after five seconds."""
@@ -352,11 +353,13 @@ def _scores(call: _Call, rows: IntArray) -> dict[str, int]:
     return dict(zip(names, ranked(scored.totals).tolist(), strict=True))
 
 
-def ranked(totals: Int64Array) -> Int64Array:
+def ranked(totals: AnyArray) -> Int64Array:
     """Convert totals to priorities: 10 for the best alone, 0 to 9 for the others by their distance from it."""
-    best, worst = totals.max(), totals.min()
-    span = max(int(best - worst), 1)
-    return np.where(totals == best, MAX_PRIORITY, (totals - worst) * (MAX_PRIORITY - 1) // span)
+    is_best = totals == totals.max()
+    # Scaled down by a power of two, so that an only score of any range cannot overflow below.
+    lead = totals / _HEADROOM - totals.min() / _HEADROOM
+    others = lead * (MAX_PRIORITY - 1) // (lead.max() or 1)
+    return np.where(is_best, MAX_PRIORITY, others).astype(np.int64)
 
 
 def caller(profile: Profile, url: str, *, by_name: bool, kubeconfig: Path | None = None) -> dict[str, Any]:

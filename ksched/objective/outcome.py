@@ -27,7 +27,7 @@ class Outcome:
         error: Why the candidate has the worst value, or None.
         metrics: The objective's metrics by name; empty after an error.
         values: The metric on each replicate, by seed, or by "workload/seed" if there are several workloads.
-        warnings: Likely mistakes in the input, the runs or the candidate's plugins, such as a misspelt hook. The
+        warnings: Likely mistakes in the input, the runs or the candidate's plugins, such as a misspelt label. The
             objective also prints each once, even if its figures differ between candidates.
     """
 

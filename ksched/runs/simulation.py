@@ -26,7 +26,7 @@ from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.verification import NotNodeLocal
 from ksched.framework.diagnostics.metering import Meter
 from ksched.framework.diagnostics.plugin_values import PluginValues
-from ksched.framework.diagnostics.plugin_watch import unknown_names_of, watching_plugins
+from ksched.framework.diagnostics.plugin_watch import deciding_points, unknown_names_of, watching_plugins
 from ksched.framework.jobs.confirmed_starts import ForgottenStart
 from ksched.framework.plugin_record import PluginRecord
 from ksched.objects.wellknown import ESTIMATED_RUN
@@ -45,7 +45,7 @@ from ksched.runs.feature import Feature, Setup, feature_classes
 from ksched.runs.input_names import inputs_read, trace_names
 from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.jobs.rejection import without_rejected
-from ksched.runs.recording.plugin_effects import count_effects, effects_table, sampled_share
+from ksched.runs.recording.plugin_effects import count_effects, effects_table, idle_plugins, sampled_share
 from ksched.runs.recording.pod_slots import slot_warnings
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.recording.recorder import Recorder, original_names, submitter_table
@@ -198,16 +198,18 @@ def _complete(
     job_levels = [scheduler.jobs for scheduler in simulation.cluster.schedulers if scheduler.jobs is not None]
     was_outranked = any(level.planner.was_outranked or level.planner.store.queue.was_outranked for level in job_levels)
     inputs = inputs_read(simulation.trace, simulation.unknown_names)
+    own_points = deciding_points(simulation.plugins())
+    idle_points = idle_plugins(simulation.frameworks())
     output = simulation.output(timing, close=True)
     changes = simulation.copy.changes()
-    watch.check_scores(output.tables["nodes"].num_rows)
     records = (*watch.warnings(), *warnings, *output.records)
     records += tuple(of_kind("private-change", changes, Rank.NOTE))
     warned = {record.subject for record in output.records if is_about_plugin(record)}
     facts = {
         "inputs_read": inputs,
         "was_outranked": was_outranked,
-        "own_plugins": watch.deciding_points(),
+        "own_plugins": own_points,
+        "idle_plugins": idle_points,
         "warned_plugins": sorted(warned | simulation.unknown_names.warned),
     }
     disclosures = {**output.disclosures, **{key: value for key, value in facts.items() if value}}

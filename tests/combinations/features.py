@@ -1218,7 +1218,7 @@ class ByColumns:
         return nodes.column("weight") != -pod.column("weight")
 
     def score(self, cycle, pod, nodes):
-        return 100 * (nodes.column("label") == "n" + pod.column("label")[-1:])
+        return 99 * (nodes.column("label") == "n" + pod.column("label")[-1:]) + 1 / (3 + nodes.requested("pods"))
 '''
 
 

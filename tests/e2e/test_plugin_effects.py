@@ -52,9 +52,7 @@ def test_the_counts_equal_those_worked_out_by_hand(monkeypatch, declares):
     nodes = [{"name": f"n{cores}", "cpu": cores, "mem_gb": 8} for cores in (2, 4, 6)]
     # Each pod has the cluster to itself. The first two fit on three and two nodes, the third on one, the last on none.
     jobs = [{"submit": 10 * at, "run": 1, "cpu": cpu, "mem_gb": 1} for at, cpu in enumerate([1, 3, 5, 7])]
-    large = plugin(
-        'np.where(nodes.allocatable("cpu") > 2000, 50, 0) + nodes.allocatable("cpu") / 1e4', declares=declares
-    )
+    large = plugin('np.where(nodes.allocatable("cpu") > 2000, 50, 0)', declares=declares)
     small = plugin('10 * (nodes.allocatable("cpu") == 2000)', name="Small", declares=declares)
     picky = plugin('{"no": nodes.allocatable("cpu") * (pod.request("cpu") == 5000) > 0}', hook="filter", name="Picky")
     policy = {"score": {large: 1, small: 1}, "filter": [picky]}
@@ -64,10 +62,10 @@ def test_the_counts_equal_those_worked_out_by_hand(monkeypatch, declares):
     filters = counts[["decisions", "rejected_some", "rejected_all"]]
     assert filters.loc["NodeResourcesFit"].tolist() == [4, 3, 1]
     assert filters.loc["Picky"].tolist() == [4, 1, 1]
-    # n4 wins both choices by its name, with 50.4 points against the 50.6 of n6.
-    scores = counts[["decisions", "tied", "decided", "outvoted", "truncated"]]
-    assert scores.loc["Mine"].tolist() == [2, 1, 1, 0, 2]
-    assert scores.loc["Small"].tolist() == [2, 1, 0, 1, 0]
+    # n4 wins both choices by its name.
+    scores = counts[["decisions", "tied", "decided", "outvoted"]]
+    assert scores.loc["Mine"].tolist() == [2, 1, 1, 0]
+    assert scores.loc["Small"].tolist() == [2, 1, 0, 1]
     assert result.plugin_effects().loc[("mine", "tie-break", "tie-break"), "decided"] == 1
 
 
@@ -87,7 +85,7 @@ def test_counting_changes_no_decision_and_no_state(monkeypatch):
 @pytest.mark.parametrize(
     ("expression", "options", "message"),
     [
-        (f'30 * (nodes.label("disk") == "ssd") + 70 * {USED}', {}, "BestOnlyNormalizer"),
+        (f'30 * (nodes.label("disk") == "ssd") + 70 * {USED}', {}, ""),
         (
             '10**12 * (nodes.label("disk") == "ssd") - nodes.free("memory")',
             {"declares": "normalizer = MinMaxNormalizer()"},
@@ -109,13 +107,41 @@ def test_a_silent_mistake_gets_one_warning_with_its_fix(capfd, expression, optio
     assert message in text
 
 
+RARE_JOB = 70
+"""It is not in the sample."""
+RARE = 'pod.column("rare") == 1'
+NO_SSD = f'(nodes.label("disk") != "ssd") & ({RARE})'
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("declares", ["", "node_local = True"])
+@pytest.mark.parametrize(
+    ("hook", "expression", "queue"),
+    [
+        ("filter", f'{{"never": np.full(len(nodes), {RARE})}}', ""),
+        ("filter", f'{{"never": np.full(len(nodes), {RARE})}}', "sjf+"),
+        ("filter", f'{{"slow": {NO_SSD}}}', ""),
+        ("score", f"100 * ({NO_SSD})", ""),
+    ],
+)
+def test_a_plugin_that_acts_outside_the_sample_is_not_idle(capfd, monkeypatch, hook, expression, queue, declares):
+    monkeypatch.setattr("ksched.runs.simulation.sampled_share", lambda pods, jobs: 0.25)
+    policy = queue + plugin(expression, hook=hook, declares=declares)
+    for rare, is_idle in ((RARE_JOB, False), (-1, True)):
+        jobs = pd.DataFrame({"submit": 10 * np.arange(80), "run": 35, "cpu": 1, "rare": 1 * (np.arange(80) == rare)})
+        counts = evaluate(policy, jobs, nodes=NODES).table("plugin_effects").set_index("plugin").loc["Mine"]
+        assert counts["decisions"] >= 10 and not counts[["rejected_some", "decided"]].fillna(0).any()
+        printed = " ".join(capfd.readouterr().err.split())
+        assert ("rejected no node" in printed or "changed no choice" in printed) == is_idle, printed
+
+
 @pytest.mark.slow
 def test_the_check_shows_the_effects_on_a_workload_and_gives_no_verdict(cli):
-    plugin(f'30 * (nodes.label("disk") == "ssd") + self.weight * {USED}')
-    done = cli("plugins", "check", "mine.py", "--trace", "jobs", "--args", '{"weight": 70}')
+    plugin(f"self.weight * {USED}")
+    done = cli("plugins", "check", "mine.py", "--trace", "jobs", "--args", '{"weight": 0}')
     assert done.code == 0, done.err
     assert "first 80 pods" in done.out and "goes to n" in done.out and "tie-break" in done.out
-    assert "of 80 sampled decisions" in done.err
+    assert "In 80 sampled decisions" in done.err
     assert cli("plugins", "check", "BestFit", "--trace", "job").complains("no such trace")
 
 
@@ -153,14 +179,14 @@ def test_a_wrong_argument_is_refused_before_any_run(cli, words, message):
 @pytest.mark.slow
 def test_a_full_screen_still_shows_the_mistake_of_each_plugin(cli):
     policies = [
-        plugin(f"70 * {USED} + 30 * (nodes.rows < 6)", name="Cut"),
+        plugin('nodes.allocatable("cpu")', name="Same"),
         plugin('100 * (nodes.label("disk") == "SSD")', name="Upper"),
         plugin('nodes.rows * pod.prefers("disks", "ssd")', name="Key"),
     ]
     words = [word for policy in policies for word in ("--policy", policy)]
     done = cli("compare", "jobs", *words, "--draws", "0", "-j", "1", "--no-figures", "-o", "out")
     screen = " ".join(done.out.split())
-    assert all(text in screen for text in ("BestOnlyNormalizer", 'did you mean "ssd"', "no pod prefers")), screen
+    assert all(text in screen for text in ("the same score", 'did you mean "ssd"', "no pod prefers")), screen
 
 
 @pytest.mark.slow
@@ -188,7 +214,7 @@ def test_a_variant_without_effect_gets_a_warning_only_if_it_is_the_best(cli, fav
     jobs = pd.DataFrame({"submit": 10 * np.arange(80), "run": 35, "cpu": 1, "mem_gb": 1, "prefers": "disk=ssd"})
     write_trace(from_jobs(jobs, NODES), Path("picky"))
     plugin(f"100 * self.weight * (nodes.rows {favoured} 6)")
-    words = "--arg weight=0,0.001,1 --metric preferences_met --rival none --draws 0 -j 1 --no-figures --verbose"
+    words = "--arg weight=0,1 --metric preferences_met --rival none --draws 0 -j 1 --no-figures --verbose"
     done = cli("compare", "picky", "--policy", "mine.py", *words.split())
     screen = " ".join(done.out.split())
     assert f"is best with weight {0 if is_warned else 1}" in screen

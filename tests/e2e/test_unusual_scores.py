@@ -66,8 +66,14 @@ def test_a_pod_is_placed_if_all_scores_are_masked(scaling):
 
 
 def test_a_mask_hides_no_invalid_score_of_another_node():
-    with pytest.raises(InputError, match=r"score of node n4 is 400"):
-        used_nodes(lambda cores: np.ma.masked_where(cores != 4, 100 * cores), {})
+    with pytest.raises(InputError, match=r"score of node n4 is inf"):
+        used_nodes(lambda cores: np.ma.masked_where(cores != 4, np.inf * cores), {})
+
+
+@pytest.mark.parametrize("node_local", [False, True])
+def test_a_masked_node_loses_against_an_only_score_far_below_zero(node_local):
+    used = used_nodes(lambda cores: np.ma.masked_where(cores == 2, -1e30 * cores), {"node_local": node_local})
+    assert used == {"n4"}
 
 
 def test_best_only_asks_for_a_number_in_no_range():

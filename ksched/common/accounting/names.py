@@ -1,8 +1,7 @@
 """The names that runs record and reports read: the counts in the table ``plugin_effects``, and the rules."""
 
 FILTER_EFFECTS = ("rejected_some", "rejected_all")
-SCORE_EFFECTS = ("tied", "decided", "outvoted", "truncated")
-OFFERING_EFFECTS = ("tied", "decided", "outvoted")
+SCORE_EFFECTS = ("tied", "decided", "outvoted")
 RULE_EFFECTS = ("refused",)
 REQUEST_EFFECTS = ("lowered", "raised", "replaced")
 EFFECTS = (*FILTER_EFFECTS, *SCORE_EFFECTS, *RULE_EFFECTS, *REQUEST_EFFECTS)

@@ -21,6 +21,8 @@ ReadRows = Callable[[str, Sequence[str] | None], list[Row]]
 
 TRACE_CLOCK = "keeps_trace_clock"
 """The fact that a run's times are those of its trace, and do not begin at 0."""
+EXACT_SCORES = "has_exact_scores"
+"""The fact that a run did not truncate a user's scores."""
 
 
 def migrated_facts(facts: dict[str, Any]) -> dict[str, Any]:
@@ -149,6 +151,11 @@ def implied_trace_keys(facts: Mapping[str, Any]) -> dict[str, Any]:
 def has_comparable_prices(facts: Mapping[str, Any]) -> bool:
     """Return whether a price list gives today the table that it gave a run. Up to 0.10, that had fewer facts."""
     return _release(facts) >= (0, 11)
+
+
+def has_former_plugin_rules(facts: Mapping[str, Any]) -> bool:
+    """Return whether a run truncated a user's scores and ignored misspelt hooks, as releases up to 0.17 did."""
+    return not facts.get(EXACT_SCORES)
 
 
 def implied_config(facts: Mapping[str, Any]) -> dict[str, Any]:

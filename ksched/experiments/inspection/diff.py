@@ -17,6 +17,7 @@ from operator import itemgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from ksched.common.points import plain_points
 from ksched.errors import InputError
 from ksched.experiments.inspection.explain import RunExplainer
 from ksched.experiments.inspection.recorded_choices import RecordedChoice, RecordedChoices, Streak, recall
@@ -41,15 +42,15 @@ MAX_ROWS = 8
 
 @dataclass(frozen=True)
 class PluginScore:
-    """One plugin's score of one node: as returned, normalised to 0..100, its weight, and normalised x weight.
+    """One plugin's score of one node: as returned, normalised, its weight, and normalised x weight.
 
     ``raw`` is None where it is no finite number.
     """
 
     raw: float | None
-    normalized: int
+    normalized: float
     weight: int
-    points: int
+    points: float
 
 
 @dataclass(frozen=True)
@@ -62,7 +63,7 @@ class Judgement:
     feasible: bool | None
     looked_at: bool
     reason: str
-    total: int | None
+    total: float | None
     scores: dict[str, PluginScore]
 
 
@@ -101,8 +102,9 @@ def _judgement(explanation: Explanation, node: str, rejections: pd.DataFrame) ->
     position, scores = int(feasible[:row].sum()), {}
     for detail in explanation.scores:
         raw, normalized, points = (each.item(position) for each in (detail.raw, detail.normalized, detail.weighted))
-        scores[detail.plugin] = PluginScore(raw if isfinite(raw) else None, int(normalized), detail.weight, int(points))
-    return Judgement(True, True, "", int(explanation.totals[position]), scores)
+        shown_raw = raw if isfinite(raw) else None
+        scores[detail.plugin] = PluginScore(shown_raw, plain_points(normalized), detail.weight, plain_points(points))
+    return Judgement(True, True, "", plain_points(explanation.totals.item(position)), scores)
 
 
 Selection = str | Path | Mapping[str, Any]

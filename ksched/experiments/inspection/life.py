@@ -21,6 +21,7 @@ from ksched.cluster.kubelet import StartUp
 from ksched.cluster.scheduler.job_reports import JobEvent
 from ksched.common.encoding import printable
 from ksched.common.garbage import rare_collections
+from ksched.common.points import points_text
 from ksched.errors import InputError
 from ksched.experiments.inspection.recorded_choices import RecordedChoices, ScheduleCheck, with_decisions
 from ksched.experiments.inspection.reopen import RecordedRun, equals, find_pod, find_run
@@ -312,7 +313,7 @@ class _Observer:
         among = f"{decision.feasible} of {decision.nodes} nodes feasible"
         if decision.evaluated == 1 < decision.nodes:
             among = "the only node evaluated"
-        score = "" if decision.score is None else f" with {decision.score} points"
+        score = "" if decision.score is None else f" with {points_text(decision.score)} points"
         self._note("scheduler", f"{attempt}: {decision.node}{score}, {among}")
         if any(pod.uid == self._uid for scheduler in self._schedulers for pod in scheduler.waiting_pods()):
             self._note("scheduler", "held by Permit")

@@ -23,7 +23,12 @@ from ksched.common.foreign_code import NoConsent
 from ksched.common.power.options import EnergyOptions
 from ksched.common.result_directory.consent import code_named_by
 from ksched.common.result_directory.layout import ORIGIN, WARMED_UP, kubernetes_of, possible_places
-from ksched.common.result_directory.migrations import has_comparable_prices, implied_config, implied_trace_keys
+from ksched.common.result_directory.migrations import (
+    has_comparable_prices,
+    has_former_plugin_rules,
+    implied_config,
+    implied_trace_keys,
+)
 from ksched.common.result_directory.moved_files import moved_file, with_moved_files
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell, Fragment, expand
@@ -44,6 +49,7 @@ from ksched.experiments.reuse import is_outdated
 from ksched.experiments.size_axis import with_size_axis
 from ksched.experiments.workloads import Workloads
 from ksched.framework.configure.private_copy import own_copy
+from ksched.framework.diagnostics.mistakes import ignoring_misspelt_hooks
 from ksched.runs.builder import source_hashes
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.replay_options import ReplayOptions
@@ -167,7 +173,7 @@ def spec_of(
     errors = []
     for file in experiment_files(root, experiment):
         try:
-            with code_named_by(root, run.run_code, run.run_id) as is_allowed:
+            with code_named_by(root, run.run_code, run.run_id) as is_allowed, ignoring_misspelt_hooks():
                 spec = _rebuilt(run, file, data, read)
                 if not is_allowed:
                     _load_models(spec)
@@ -266,7 +272,7 @@ def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
         planned,
         config=recorded | {"cluster": cluster.model_dump(mode="json"), "replay": replay},
         trace=trace,
-        scheduler=scheduler,
+        scheduler=replace(scheduler, has_former_plugin_rules=has_former_plugin_rules(facts)),
         plugin_hashes={},
     )
 

@@ -10,6 +10,7 @@ from typing import Any
 import numpy as np
 
 from ksched.common.nouns import did_you_mean
+from ksched.common.points import plain_points, points_text
 from ksched.errors import InputError
 from ksched.experiments.inspection.reopen import RecordedRun, equals
 from ksched.experiments.inspection.stored_explanation import StoredExplanation
@@ -33,7 +34,11 @@ _HELD_OF_EXTERNAL = "the chosen node or the reasons in the pod's status, but nei
 
 def candidates(row: TableRow) -> tuple[Candidate, ...]:
     """Return the best nodes of a stored decision."""
-    return tuple(Candidate(each["node"], each["total"], dict(each["scores"])) for each in row["top"])
+    best = []
+    for stored in row["top"]:
+        points = {plugin: plain_points(score) for plugin, score in stored["scores"]}
+        best.append(Candidate(stored["node"], plain_points(stored["total"]), points))
+    return tuple(best)
 
 
 def stored_explanation(run: RecordedRun, row: TableRow, fit_on: Iterable[str], note: str) -> StoredExplanation:
@@ -60,7 +65,7 @@ def stored_explanation(run: RecordedRun, row: TableRow, fit_on: Iterable[str], n
         feasible=ranked,
         skipped_scores=(),
         scores=tuple(_scores(top, run.facts["config"]["policy"]["profiles"])),
-        totals=np.array([each.total for each in top], dtype=np.int64),
+        totals=np.array([each.total for each in top]),
         decision=decision,
         notes=(note, f"The tables hold {_HELD if run.facts.get('reproducible', True) else _HELD_OF_EXTERNAL}."),
     )
@@ -74,7 +79,8 @@ def _pod_view(row: TableRow) -> PodView:
 
 
 def _decision(row: TableRow, pod: PodView, nodes: int) -> Decision:
-    same = {name: row[name] for name in ("attempt", "evaluated", "feasible", "node", "score", "tied", "nominated_node")}
+    same = {name: row[name] for name in ("attempt", "evaluated", "feasible", "node", "tied", "nominated_node")}
+    same["score"] = None if row["score"] is None else plain_points(row["score"])
     decision = Decision(pod, Outcome(row["result"]), row["t_us"] * 1000, nodes=nodes, **same)
     decision.top, decision.victims = candidates(row), tuple(row["victims"])
     decision.rejections = tuple(Rejection(r["plugin"], r["reason"], r["nodes"], True) for r in row["rejections"])
@@ -89,8 +95,9 @@ def _scores(top: Sequence[Candidate], profiles: Sequence[Mapping[str, Any]]) -> 
     for plugin in top[0].scores if top else ():
         weights = {each["weight"] for each in enabled if each["name"] == plugin}
         weight = weights.pop() if len(weights) == 1 else 1
-        points = np.array([each.scores[plugin] for each in top], dtype=np.int64)
-        yield ScoreDetail(plugin, weight, np.full(len(top), np.nan), points // weight)
+        points = np.array([each.scores[plugin] for each in top])
+        is_whole = not (points % weight).any()
+        yield ScoreDetail(plugin, weight, np.full(len(top), np.nan), points // weight if is_whole else points / weight)
 
 
 # -- the life of a pod --------------------------------------------------------------------------------------
@@ -182,7 +189,7 @@ def _attempt_events(row: TableRow) -> Iterator[LifeEvent]:
         reasons = ", ".join(f"{each['nodes']} {each['reason']}" for each in row["rejections"])
         result = f"{row['result']}: {reasons}" if reasons else row["result"]
     else:
-        points = "" if row["score"] is None else f" with {row['score']} points"
+        points = "" if row["score"] is None else f" with {points_text(row['score'])} points"
         feasible = f", {row['feasible']} of {row['evaluated']} evaluated nodes feasible" if row["feasible"] else ""
         result = f"{row['node']}{points}{feasible}"
     first, count = row["attempt"], row.get("count", 1)

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from ksched.common.encoding import printable
+from ksched.common.points import points_text
 from ksched.framework.explain.explanation import Explanation
 
 if TYPE_CHECKING:
@@ -25,7 +26,7 @@ class StoredExplanation(Explanation):
         """Summarise the decision in a sentence."""
         decision = self.decision
         if decision.node is not None:
-            points = "" if decision.score is None else f" with {decision.score} points"
+            points = "" if decision.score is None else f" with {points_text(decision.score)} points"
             tie = f", one of {decision.tied} equally good nodes" if decision.tied > 1 else ""
             return f"{self.pod.key} goes to {decision.node}{points}{tie}"
         victims = (

@@ -9,7 +9,7 @@ import pyarrow as pa
 from ksched.common.garbage import rare_collections
 from ksched.experiments.inspection.queries import explain_next
 from ksched.experiments.inspection.session import RunSession
-from ksched.framework.diagnostics.plugin_watch import PluginWatch
+from ksched.framework.diagnostics.plugin_watch import deciding_points
 from ksched.framework.explain.explanation import Explanation
 from ksched.runs.recording.plugin_effects import count_effects, effects_table
 from ksched.runs.run_spec import RunSpec
@@ -56,7 +56,7 @@ class _CountingSession(RunSession):
             decision = self._step()
             if candidate is not None and (example is None or decision.feasible > 1):
                 example = candidate
-        own_points = PluginWatch(simulation.plugins()).deciding_points()
+        own_points = deciding_points(simulation.plugins())
         effects = effects_table(simulation.frameworks(), simulation.cluster.features)
         return Trial(len(pods), effects, example, own_points, simulation.unknown_names.warned)
 

@@ -9,7 +9,7 @@ from typing import Any
 import numpy as np
 
 from ksched.cluster.clock import Clock
-from ksched.common.accounting.names import OFFERING_EFFECTS, RULE_EFFECTS
+from ksched.common.accounting.names import RULE_EFFECTS, SCORE_EFFECTS
 from ksched.errors import PluginError
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.drain import disruption_cost, needs_a_node
@@ -22,7 +22,7 @@ from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, FloatArray
 
-_EFFECTS = {"offeringScore": OFFERING_EFFECTS, "consolidation": RULE_EFFECTS}
+_EFFECTS = {"offeringScore": SCORE_EFFECTS, "consolidation": RULE_EFFECTS}
 
 
 class ScalingPlugins:

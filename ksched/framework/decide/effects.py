@@ -2,12 +2,14 @@
 
 The sample is keyed by pod. A sampled pod contributes its first attempt and the one that places it, since no shortcut
 skips either. Counting reads the results behind the decision itself, so it calls no plugin that may keep state.
+
+A sample cannot show that a plugin never acts. So all decisions are examined until each plugin of the user has acted.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 import numpy as np
@@ -19,37 +21,43 @@ from ksched.framework.decide.evaluation import (
     Filtered,
     Placed,
     PluginScores,
+    PreFilterOutcome,
     Rejected,
     Scored,
-    ScoresOfRows,
 )
-from ksched.framework.decide.masked_scores import normalized_without_masked
-from ksched.framework.decide.plain import Evaluation
-from ksched.framework.decide.verdicts import PASSES
-from ksched.framework.normalizers import DefaultNormalizer, MinMaxNormalizer
-from ksched.framework.plugin_record import PluginRecord
+from ksched.framework.decide.plain import Evaluation, best
+from ksched.framework.decide.verdicts import PASSES, Verdict
 from ksched.framework.status import Status
 from ksched.tables import PodView
-from ksched.tables.arrays import AnyArray, BoolArray, IntArray
-
-_ROUNDING = 1e-9
-"""Totals that differ by less are equal."""
+from ksched.tables.arrays import AnyArray, BoolArray
 
 
 class EffectCounter:
-    """The counts of one profile. ``share`` is the part of the pods that is sampled."""
+    """The counts of one profile. ``share`` is the part of the pods that is sampled.
 
-    def __init__(self, plugins: DecidingPlugins, seed: int, share: float) -> None:
+    Attributes:
+        expected: The (plugin, point) pairs that ought to act.
+        idle_filters: The names of those filters that have rejected nothing so far, in or outside the sample.
+        idle_scores: The names of those scores that have decided nothing so far.
+    """
+
+    def __init__(
+        self, plugins: DecidingPlugins, seed: int, share: float, expected: Iterable[tuple[str, str]] = ()
+    ) -> None:
         self._limit = round(share * 2**64)
         """A pod is sampled if the tie-break of its first attempt is below this. Ties depend on its remainder."""
         self._seed = seed
         self._verdicts = plugins.verdicts
         self._filters = [plugin.name for plugin in (*(one for _, one in plugins.filters), *plugins.pre_filters)]
-        self._scores = {plugin.name: plugin for plugin, _ in plugins.scores}
+        self._scores = [plugin.name for plugin, _ in plugins.scores]
         self._decisions = 0
         self._choices = 0
         """The decisions among several feasible nodes."""
         self._counts: Counter[tuple[str, str]] = Counter()
+        enabled = {(name, "filter") for name in self._filters} | {(name, "score") for name in self._scores}
+        self.expected = enabled.intersection(expected)
+        self.idle_filters = {name for name, point in self.expected if point == "filter"}
+        self.idle_scores = {name for name, point in self.expected if point == "score"}
 
     def samples(self, pod: PodView) -> bool:
         """Return whether a pod's decisions are counted."""
@@ -59,6 +67,42 @@ class EffectCounter:
         """Answer :meth:`samples` for the pods with these tie-breaks."""
         return np.asarray(first_tie_breaks < np.uint64(self._limit))
 
+    def idle(self) -> set[tuple[str, str]]:
+        """Return the pairs among the ``expected`` ones that have had no effect."""
+        return {(name, "filter") for name in self.idle_filters} | {(name, "score") for name in self.idle_scores}
+
+    def note_rejections(self, outcome: PreFilterOutcome, filtered: Filtered | None = None) -> None:
+        """Note that the filters which have rejected a pod or a node are not idle."""
+        if not self.idle_filters:
+            return
+        self.idle_filters.difference_update(outcome.narrowing)
+        if outcome.status is not None:
+            self.idle_filters.discard(outcome.status.plugin)
+        if filtered is not None:
+            self.idle_filters.difference_update(self._rejecting(filtered.nodes_by_verdict))
+
+    def note_effects(self, choice: Placed | Rejected) -> None:
+        """Note that the plugins with a part in a decision are not idle. For scores, it must have had separate steps."""
+        self.note_rejections(choice.evaluation.outcome)
+        if not self.idle_filters.isdisjoint(self._verdicts.plugins):
+            self.idle_filters.difference_update(self._first_to_reject(choice))
+        if self.idle_scores and isinstance(choice, Placed):
+            for part in choice.scored.parts:
+                if part.name in self.idle_scores and part.constant is None and _decides(part, choice.scored):
+                    self.idle_scores.remove(part.name)
+
+    def _first_to_reject(self, choice: Placed | Rejected) -> Iterable[str]:
+        """Name the filters that have rejected a node which the filters before them had kept."""
+        if choice.filtered is not None:
+            return self._rejecting(choice.filtered.nodes_by_verdict)
+        if isinstance(choice, Rejected):
+            return choice.rejecting or ()
+        # A decision in one step has kept the answers of the filters, so none is called again.
+        return self._rejecting(choice.nodes_by_verdict or choice.evaluation.filter().nodes_by_verdict)
+
+    def _rejecting(self, nodes_by_verdict: Mapping[int, int]) -> Iterator[str]:
+        return (verdict.plugin for verdict in self._rejections(nodes_by_verdict))
+
     def count(self, choice: Placed | Rejected) -> None:
         """Count a decision about a sampled pod, unless a filter or extender has ended it with an error."""
         evaluation = choice.evaluation
@@ -67,7 +111,7 @@ class EffectCounter:
         if choice.filtered is not None:
             self._count_filters(evaluation, choice.filtered)
         if isinstance(choice, Placed):
-            self._count_scores(evaluation, choice.scored, choice.row)
+            self._count_scores(choice.scored, choice.row)
 
     def _count_refusal(self, cycle: Cycle, status: Status) -> None:
         """Count a decision in which PreFilter rejected the pod."""
@@ -80,31 +124,31 @@ class EffectCounter:
         if not filtered.count and evaluation.cycle.attempt > 1:
             return
         self._decisions += 1
-        numbers = (number for number, nodes in filtered.nodes_by_verdict.items() if nodes and number != PASSES)
-        verdicts = [self._verdicts[number] for number in numbers]
+        verdicts = self._rejections(filtered.nodes_by_verdict)
         for name in {*evaluation.outcome.narrowing, *(verdict.plugin for verdict in verdicts)}:
             self._counts[name, "rejected_some"] += 1
         if verdicts and not filtered.count:
             last = max(verdicts, key=lambda verdict: verdict.order)
             self._counts[last.plugin, "rejected_all"] += 1
 
-    def _count_scores(self, evaluation: Evaluation, scored: Scored, row: int) -> None:
+    def _rejections(self, nodes_by_verdict: Mapping[int, int]) -> list[Verdict]:
+        return [self._verdicts[number] for number, nodes in nodes_by_verdict.items() if nodes and number != PASSES]
+
+    def _count_scores(self, scored: Scored, row: int) -> None:
         """Count each score's part in the choice of the node in ``row``."""
         if len(scored.rows) < 2:
             return
         self._choices += 1
         chosen = int(scored.rows.searchsorted(row))
-        is_best = scored.totals == scored.totals[chosen]
-        if np.count_nonzero(is_best) > 1:
+        if np.count_nonzero(scored.totals == scored.totals[chosen]) > 1:
             self._counts[TIE_BREAK, "decided"] += 1
         parts = {part.name: part for part in scored.parts}
-        for name, plugin in self._scores.items():
+        for name in self._scores:
             part = parts.get(name)
             if part is None or part.constant is not None:  # it skipped the pod, or its raw scores are all equal
                 self._counts[name, "tied"] += 1
                 continue
-            exact = _exact_scores(plugin, part, evaluation, scored.rows)
-            self._counts.update((name, effect) for effect in _effects(part, exact, scored, is_best, chosen))
+            self._counts.update((name, effect) for effect in _effects(part, scored, chosen))
 
     def rows(self) -> Iterator[dict[str, Any]]:
         """Yield the counts of each filter, of each score and of the tie-break."""
@@ -119,32 +163,19 @@ class EffectCounter:
         return {"plugin": plugin, "point": point, "decisions": decisions, **counts}
 
 
-def _effects(part: PluginScores, exact: AnyArray, scored: Scored, is_best: BoolArray, chosen: int) -> Iterator[str]:
+def _effects(part: PluginScores, scored: Scored, chosen: int) -> Iterator[str]:
     points = part.of(scored.rows)
-    others = scored.totals - part.weight * points
     highest = points.max()
     if points.min() == highest:
         yield "tied"
-    elif not is_best[others == others.max()].all():  # without it, a node that lost could have won
+    elif _decides(part, scored):
         yield "decided"
     if points[chosen] < highest:
         yield "outvoted"
-    if exact.dtype.kind == "f":
-        totals = others + part.weight * exact
-        if totals[chosen] < totals.max() - _ROUNDING:
-            yield "truncated"
 
 
-def _exact_scores(plugin: PluginRecord, part: PluginScores, evaluation: Evaluation, rows: IntArray) -> AnyArray:
-    """Return a plugin's normalised scores as they would be without integer arithmetic."""
-    returned = part.returned if isinstance(part, ScoresOfRows) else None
-    if returned is None:
-        (cached,) = [one for one in evaluation.kept.parts if one.name == plugin.name]
-        returned = cached.returned_for(rows)
-    if plugin.normalizer is None:
-        return returned
-    if plugin.masking_methods:
-        return normalized_without_masked(plugin.normalizer, returned)
-    if type(plugin.normalizer) in (DefaultNormalizer, MinMaxNormalizer):  # these divide integers as Go does
-        returned = returned.astype(np.float64)
-    return plugin.normalizer.apply(returned, plugin.normalizer.inputs(returned))
+def _decides(part: PluginScores, scored: Scored) -> bool:
+    """Return whether, without this score, a node that lost could have won."""
+    others = scored.totals - part.weight * part.of(scored.rows)
+    totals = scored.totals[best(others)]
+    return bool(totals.item(totals.argmin()) < scored.totals.item(scored.totals.argmax()))

@@ -18,7 +18,7 @@ from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.protocols import PreFilterResult
 from ksched.framework.status import Code, Status
 from ksched.tables import NodeTable, PodView
-from ksched.tables.arrays import AnyArray, BoolArray, Int32Array, Int64Array, IntArray
+from ksched.tables.arrays import AnyArray, BoolArray, Int32Array, IntArray
 from ksched.tables.changes import Rows
 
 if TYPE_CHECKING:
@@ -154,13 +154,13 @@ class PluginScores(Protocol):
     def weight(self) -> int: ...
 
     @property
-    def constant(self) -> int | None:
+    def constant(self) -> float | None:
         """The score of all nodes, if their raw scores are known to be equal."""
 
     def of(self, rows: IntArray) -> AnyArray:
         """Return the scores of some feasible ``rows`` of the table."""
 
-    def of_few(self, rows: list[int]) -> Iterable[int]:
+    def of_few(self, rows: list[int]) -> Iterable[float]:
         """Return the scores of some feasible ``rows`` of the table, to be consumed before the next evaluation."""
 
 
@@ -174,7 +174,7 @@ class ZeroScores(NamedTuple):
     def of(self, rows: IntArray) -> AnyArray:
         return np.zeros(len(rows), dtype=np.int64)
 
-    def of_few(self, rows: list[int]) -> Iterable[int]:
+    def of_few(self, rows: list[int]) -> Iterable[float]:
         return [0] * len(rows)
 
 
@@ -185,8 +185,6 @@ class ScoresOfRows(NamedTuple):
     weight: int
     rows: IntArray
     scores: AnyArray
-    returned: AnyArray | None = None
-    """What the plugin's last method returned, unless a cache has that."""
     constant: None = None
     """Always None; mirrors ``constant`` of :class:`~.score_part.ScorePart`."""
 
@@ -194,19 +192,19 @@ class ScoresOfRows(NamedTuple):
         """Return the scores of some of the rows."""
         return self.scores if rows is self.rows else self.scores[np.searchsorted(self.rows, rows)]
 
-    def of_few(self, rows: list[int]) -> Iterable[int]:
+    def of_few(self, rows: list[int]) -> Iterable[float]:
         return map(self.scores.item, self.rows.searchsorted(rows).tolist())
 
 
 @dataclass(slots=True)
 class Scored:
-    """Weighted sums of all scores: ``totals`` int64 of the feasible ``rows`` of the table, ascending.
+    """Weighted sums of all scores: ``totals`` int64 or float64 of the feasible ``rows`` of the table, ascending.
 
     ``parts`` are the per-plugin scores. The arrays are read-only and valid until the next evaluation.
     """
 
     rows: IntArray
-    totals: Int64Array
+    totals: AnyArray
     parts: Sequence[PluginScores]
 
 
@@ -217,7 +215,7 @@ class Placed:
     evaluation: Evaluation
     row: int
     scored: Scored
-    """It may include rejected nodes, with negative totals."""
+    """It may include rejected nodes, whose totals are minus infinity."""
     best: Rows
     """The positions in ``scored`` of the highest total."""
     nodes_by_verdict: Mapping[int, int] | None = None

@@ -12,7 +12,6 @@ import numpy.typing as npt
 from ksched.errors import PluginError
 from ksched.framework.decide.masked_scores import marked, masked_points
 from ksched.framework.diagnostics.mistakes import line_of, wrong_answer
-from ksched.framework.diagnostics.plugin_watch import ScoreRange, final_score_method, observe_scores
 from ksched.framework.normalizers import MAX_NODE_SCORE, BestOnlyNormalizer
 from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import NodeView
@@ -56,45 +55,48 @@ ignoring_division_by_zero = _IgnoreDivision()
 _ROUNDING_ERROR = 1e-9
 
 
-def raw_scores(
-    plugin: PluginRecord, scores: Any, n: int, method: str = "score", earlier: ScoreRange | None = None
-) -> Raw:
-    """Validate a Score or NormalizeScore result and return it as int64[n] or float64[n].
-
-    ``earlier`` is the range of the other calls whose scores compete with these.
-    """
+def raw_scores(plugin: PluginRecord, scores: Any, n: int, method: str = "score") -> Raw:
+    """Validate a Score or NormalizeScore result and return it as int64[n] or float64[n]."""
     if not isinstance(scores, np.ndarray) or scores.shape != (n,) or scores.dtype.kind not in "iuf":
         expected = f"int64[{n}] or float64[{n}]"
         raise wrong_answer(plugin, method, scores, expected, "return one number per row of the nodes given")
     if hasattr(scores, "mask"):
-        return _unmasked(plugin, scores, method, earlier)
-    observe_scores(plugin, method, scores, earlier)
+        return _unmasked(plugin, scores, method)
     return scores.astype(np.float64 if scores.dtype.kind == "f" else np.int64, copy=False)
 
 
-def _unmasked(plugin: PluginRecord, scores: Any, method: str, earlier: ScoreRange | None) -> Raw:
+def _unmasked(plugin: PluginRecord, scores: Any, method: str) -> Raw:
     """Convert a masked array to a plain one. The mask of scores that are still to be normalised can be restored."""
-    observe_scores(plugin, method, scores.compressed(), earlier)
-    if method != "score" or final_score_method(plugin) == "score":
-        return masked_points(scores)
+    is_normalised = plugin.normalizer is not None or "normalize_score" in plugin.hooks
+    if method != "score" or not is_normalised:
+        return masked_points(scores, plugin.scale)
     plugin.masking_methods.add(method)
     return marked(scores)
 
 
+def checked_points(plugin: PluginRecord, scores: Raw, raw: Raw, nodes: NodeView) -> Raw:
+    """Convert ``scores``, normalised from ``raw``, to points. Raise PluginError for one that is out of range."""
+    scale = plugin.scale
+    if len(scores) and not scale.contains(scores):
+        check_bounds(plugin, scores, raw, nodes)
+    return scale.points(scores)
+
+
 def check_bounds(plugin: PluginRecord, scores: Raw, raw: Raw, nodes: NodeView) -> None:
-    """Raise PluginError unless ``scores``, normalised from ``raw``, are finite and within 0..100."""
-    # argmin and argmax are faster than min and max.
-    if not len(scores) or (scores.item(scores.argmin()) >= 0 and scores.item(scores.argmax()) <= MAX_NODE_SCORE):
-        return
-    # Rounding can take 100 * x / x above 100. Truncation to an integer then gives the bound.
-    outside = ~((scores >= -_ROUNDING_ERROR) & (scores <= MAX_NODE_SCORE + _ROUNDING_ERROR))  # true for NaN
+    """Raise PluginError unless ``scores``, normalised from ``raw``, are within the plugin's range."""
+    scale = plugin.scale
+    # Rounding can take 100 * x / x above 100.
+    outside = ~((scores >= scale.lowest - _ROUNDING_ERROR) & (scores <= scale.highest + _ROUNDING_ERROR))  # or NaN
     if not outside.any():
         return
     spoiled = outside & ~np.isfinite(raw)  # one raw score that is not finite may spoil the normalisation of all
     place = int(np.flatnonzero(spoiled if spoiled.any() else outside)[0])
-    problem = f"{scores[place]} after normalisation, expected a finite number from 0 to {MAX_NODE_SCORE}"
     if isinstance(plugin.normalizer, BestOnlyNormalizer):
         problem = f"{raw[place]}, expected a number of any size"
+    elif scale.has_any_range:
+        problem = f"{scores[place]}, expected a finite number"
+    else:
+        problem = f"{scores[place]} after normalisation, expected a finite number from 0 to {MAX_NODE_SCORE}"
     raise PluginError(
         f"plugin {plugin.name}: score of node {nodes.names[place]} is {problem}{line_of(plugin.cls, 'score')}",
         hint=_bounds_hint(plugin, raw[place], scores[place]),
@@ -102,7 +104,12 @@ def check_bounds(plugin: PluginRecord, scores: Raw, raw: Raw, nodes: NodeView) -
 
 
 def _bounds_hint(plugin: PluginRecord, raw: Any, normalised: Any) -> str:
-    if not np.isfinite(raw):
+    if np.isinf(raw):
+        return (
+            "a division by 0, on a node without the resource? Divide by np.maximum(..., 1). "
+            "If infinity is meant, declare normalizer = BestOnlyNormalizer()"
+        )
+    if np.isnan(raw):
         return (
             "0/0, on a node without the resource? Divide by np.maximum(..., 1); no normaliser can fix it. "
             "nodes.usage is NaN on a node without metrics: use np.nan_to_num"
@@ -113,4 +120,9 @@ def _bounds_hint(plugin: PluginRecord, raw: Any, normalised: Any) -> str:
         return "0/0 in normalize_score, where all nodes have the same score? Divide by max(..., 1)"
     if "normalize_score" in plugin.hooks:
         return f"score returned {raw}: normalize_score has to bring it into the range"
-    return "scale it yourself, or declare normalizer = DefaultNormalizer() or MinMaxNormalizer()"
+    if plugin.scale.has_any_range:
+        return "multiplied by the plugin's weight, it would be infinite: give an only score the weight 1"
+    return (
+        "only a policy's only score may have any range. Beside others, scale it yourself, or declare "
+        "normalizer = DefaultNormalizer() or MinMaxNormalizer()"
+    )

@@ -34,13 +34,13 @@ from ksched.framework.decide.evaluation import (
     ScoresOfRows,
     merge,
 )
-from ksched.framework.decide.invoke import check_bounds, raw_scores
+from ksched.framework.decide.invoke import checked_points, raw_scores
 from ksched.framework.decide.masked_scores import normalized_without_masked, remasked
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.status import Code, Status
 from ksched.tables import NodeView, PodView
-from ksched.tables.arrays import AnyArray, Int64Array, IntArray
+from ksched.tables.arrays import AnyArray, IntArray
 
 NO_OPINION = 1
 """Total of every feasible node where a profile has no Score plugin at all (upstream: prioritizeNodes)."""
@@ -102,7 +102,7 @@ class PlainEvaluation:
         return Filtered.of(rows, first)
 
     def score(self, filtered: Filtered) -> Scored:
-        """Sum the weighted scores of the feasible nodes (at least one), each normalised to 0..100."""
+        """Sum the weighted scores of the feasible nodes (at least one), each of them normalised."""
         rows = filtered.feasible_rows()
         nodes = NodeView(self.plugins.table, rows)
         totals = np.full(len(rows), 0 if self.plugins.scores else NO_OPINION)
@@ -112,7 +112,7 @@ class PlainEvaluation:
             if not wants_score(plugin, args, nodes):
                 continue
             part = scores_of(plugin, weight, args, nodes, rows)
-            totals += weight * part.scores
+            totals = totals + weight * part.scores  # it may turn integers into floats
             parts.append(part)
         return Scored(rows, totals, parts)
 
@@ -162,18 +162,27 @@ def raw_scores_of(plugin: PluginRecord, args: CallArgs, nodes: NodeView) -> AnyA
 def scores_of(plugin: PluginRecord, weight: int, args: CallArgs, nodes: NodeView, rows: IntArray) -> ScoresOfRows:
     """Score and normalise the feasible ``nodes``, which are these ``rows`` of the table."""
     raw = raw_scores_of(plugin, args, nodes)
-    returned = own_scores(plugin, args, raw)
-    return ScoresOfRows(plugin.name, weight, rows, _points(plugin, nodes, raw, returned), returned)
+    return ScoresOfRows(plugin.name, weight, rows, normalized(plugin, args, nodes, raw))
 
 
-def normalized(plugin: PluginRecord, args: CallArgs, nodes: NodeView, raw: AnyArray) -> Int64Array:
-    """Normalise the ``raw`` scores of the feasible ``nodes`` to integers from 0 to 100."""
-    return _points(plugin, nodes, raw, own_scores(plugin, args, raw))
+def normalized(plugin: PluginRecord, args: CallArgs, nodes: NodeView, raw: AnyArray) -> AnyArray:
+    """Normalise the ``raw`` scores of the feasible ``nodes`` to points on the plugin's scale."""
+    normalizer = plugin.normalizer
+    if normalizer is None:
+        scores = _own_scores(plugin, args, raw)
+    elif plugin.masking_methods:
+        scores = normalized_without_masked(normalizer, raw, plugin.scale)
+    else:
+        given = plugin.scale.normalizer_input(normalizer, raw)
+        scores = normalizer.apply(given, normalizer.inputs(given))
+        if scores.dtype.kind == "i" and type(normalizer).__dict__.get("integers_are_bounded"):
+            return scores
+    return checked_points(plugin, scores, raw, nodes)
 
 
-def own_scores(plugin: PluginRecord, args: CallArgs, raw: AnyArray) -> AnyArray:
-    """Run NormalizeScore, if the plugin has that method and declares no normaliser."""
-    if plugin.normalizer is not None or "normalize_score" not in plugin.hooks:
+def _own_scores(plugin: PluginRecord, args: CallArgs, raw: AnyArray) -> AnyArray:
+    """Run NormalizeScore, if the plugin has that method."""
+    if "normalize_score" not in plugin.hooks:
         return raw
     if plugin.masking_methods:
         return _own_masked_scores(plugin, args, remasked(raw))
@@ -191,19 +200,7 @@ def _own_masked_scores(plugin: PluginRecord, args: CallArgs, raw: AnyArray) -> A
     return raw_scores(plugin, scores, len(raw), "normalize_score")
 
 
-def _points(plugin: PluginRecord, nodes: NodeView, raw: AnyArray, scores: AnyArray) -> Int64Array:
-    normalizer = plugin.normalizer
-    if normalizer is not None and plugin.masking_methods:
-        scores = normalized_without_masked(normalizer, raw)
-    elif normalizer is not None:
-        scores = normalizer.apply(raw, normalizer.inputs(raw))
-        if scores.dtype.kind == "i" and type(normalizer).__dict__.get("integers_are_bounded"):
-            return scores
-    check_bounds(plugin, scores, raw, nodes)
-    return scores.astype(np.int64, copy=False)
-
-
-def best(totals: Int64Array) -> IntArray:
+def best(totals: AnyArray) -> IntArray:
     """Return the indexes of the highest total, of which the caller picks one (upstream: selectHost)."""
     places: IntArray = (totals == totals.item(totals.argmax())).nonzero()[0]  # faster than max
     return places

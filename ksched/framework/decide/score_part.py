@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Iterable
 from typing import Any
 
 import numpy as np
-import numpy.typing as npt
 
 from ksched.framework.decide.columns import ScoreColumn
 from ksched.framework.decide.evaluation import CallArgs
-from ksched.framework.decide.invoke import Raw, check_bounds
-from ksched.framework.decide.plain import normalized, own_scores
-from ksched.framework.normalizers import MAX_NODE_SCORE, Normalizer
+from ksched.framework.decide.invoke import Raw, checked_points
+from ksched.framework.decide.plain import normalized
+from ksched.framework.normalizers import Normalizer
 from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import NodeView
-from ksched.tables.arrays import Int64Array, IntArray
+from ksched.tables.arrays import AnyArray, IntArray
 from ksched.tables.changes import Rows
 
 _UNSET: Any = object()
@@ -50,14 +50,14 @@ class ScorePart:
         self.weight = weight
         self.column = column
         self.args = args
-        self.constant: int | None = None
+        self.constant: float | None = None
         self._normalizer: Normalizer | None = plugin.normalizer
         self._normalizes_itself = self._normalizer is None and "normalize_score" in plugin.hooks
         self._inputs: Any = _UNSET
         """The normaliser's inputs, or the raw score behind ``constant``."""
-        self._kept = bytearray()
-        """Scores of all nodes; 0..100 fits into a byte."""
-        self._latest: tuple[IntArray, Int64Array] | None = None
+        self._kept: array[Any] = array("b" if plugin.scale.is_integer else "d")
+        """Scores of all nodes; an integer from 0 to 100 fits into a byte."""
+        self._latest: tuple[IntArray, AnyArray] | None = None
         """Rows and scores that are not yet in ``_kept``. Often all change again before one is looked up there."""
 
     @property
@@ -81,21 +81,22 @@ class ScorePart:
             return self.constant != before
         of_rows, inputs = None, None
         if self._normalizer is not None:
-            of_rows = raw.take(rows)
+            of_rows = self.plugin.scale.normalizer_input(self._normalizer, raw.take(rows))
             inputs = self._normalizer.inputs(of_rows)
         if changed is None or self.constant is not None or inputs != self._inputs:
             self.constant, self._inputs = None, inputs
             scores = self._normalized(raw.take(rows) if of_rows is None else of_rows, NodeView(self.column.table, rows))
-            self._latest = rows, scores.astype(np.int64, copy=False)
+            self._latest = rows, scores
             return True
         if self._latest is not None:
             self._keep_latest()
         if self._normalizer is None and isinstance(changed, list):
+            scale = self.plugin.scale
             for row in changed:
                 score = raw.item(row)
-                if not 0 <= score <= MAX_NODE_SCORE:
+                if not scale.lowest <= score <= scale.highest:
                     break  # reported below
-                self._kept[row] = int(score)
+                self._kept[row] = scale.point(score)
             else:
                 return False
         if len(changed):
@@ -113,29 +114,32 @@ class ScorePart:
         return True
 
     def _normalized(self, raw: Raw, nodes: NodeView) -> Raw:
-        scores = raw if self._normalizer is None else self._normalizer.apply(raw, self._inputs)
-        check_bounds(self.plugin, scores, raw, nodes)
-        return scores
+        scores = raw
+        if self._normalizer is not None:
+            given = self.plugin.scale.normalizer_input(self._normalizer, raw)
+            scores = self._normalizer.apply(given, self._inputs)
+        return checked_points(self.plugin, scores, raw, nodes)
 
     def _keep_latest(self) -> None:
         if self._latest is not None:
             rows, scores = self._latest
             self._latest = None
-            self._kept = bytearray(len(self.column.raw))
+            self._kept = array(self._kept.typecode, [0]) * len(self.column.raw)
             self._scores()[rows] = scores
 
-    def _scores(self) -> npt.NDArray[np.int8]:
-        return np.frombuffer(self._kept, dtype=np.int8)
+    def _scores(self) -> AnyArray:
+        return np.frombuffer(self._kept, dtype=self._kept.typecode)
 
-    def at(self, row: int) -> int:
+    def at(self, row: int) -> float:
         """Return :meth:`of` for one row."""
         if self.constant is not None:
             return self.constant
         if self._latest is not None:
             self._keep_latest()
-        return self._kept[row]
+        score: float = self._kept[row]
+        return score
 
-    def of_few(self, rows: list[int]) -> Iterable[int]:
+    def of_few(self, rows: list[int]) -> Iterable[float]:
         """Return :meth:`of` without arrays."""
         if self.constant is not None:
             return [self.constant] * len(rows)
@@ -143,19 +147,16 @@ class ScorePart:
             self._keep_latest()
         return map(self._kept.__getitem__, rows)
 
-    def of(self, rows: IntArray) -> Int64Array:
+    def of(self, rows: IntArray) -> AnyArray:
         """Return the normalised scores of some of the nodes last given to :meth:`refresh`; must not be written to."""
         if self.constant is not None:
             return np.full(len(rows), self.constant)
         if self._latest is not None and self._latest[0] is rows:
             return self._latest[1]
         self._keep_latest()
-        return self._scores().take(rows).astype(np.int64)
+        scores = self._scores().take(rows)
+        return scores.astype(np.int64) if self.plugin.scale.is_integer else scores
 
-    def of_some(self, nodes: NodeView) -> Int64Array:
+    def of_some(self, nodes: NodeView) -> AnyArray:
         """Normalise over ``nodes`` only, a subset of those that pass the filters."""
         return normalized(self.plugin, self.args, nodes, self.column.raw.take(nodes.rows))
-
-    def returned_for(self, rows: IntArray) -> Raw:
-        """Return the plugin's own scores of the feasible ``rows``, before a declared normaliser and the cut."""
-        return own_scores(self.plugin, self.args, self.column.raw.take(rows))

@@ -10,7 +10,7 @@ import numpy as np
 from ksched.objects import Node
 from ksched.objects.wellknown import BETA_REGION_LABEL, BETA_ZONE_LABEL, REGION_LABEL, ZONE_LABEL
 from ksched.tables import NODE, NodeTable
-from ksched.tables.arrays import BoolArray, Int64Array, IntArray
+from ksched.tables.arrays import AnyArray, BoolArray, IntArray
 
 MIN_FEASIBLE_NODES = 100
 _SORT_ALL = 256
@@ -32,7 +32,7 @@ class TieBreak(Enum):
     """The lexicographically smallest name."""
 
 
-def top(totals: Int64Array, first: IntArray, count: int) -> IntArray:
+def top(totals: AnyArray, first: IntArray, count: int) -> IntArray:
     """Return the ``count`` best rows, best first, ties in row order. ``first`` are the rows with the best total."""
     if len(first) >= count:
         return first[:count]

@@ -6,6 +6,7 @@ dictionary lookup; plugins are called only for new states. :mod:`.signature_entr
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_left, insort
 from collections.abc import Hashable, Iterable, Sequence
 from typing import TYPE_CHECKING, cast
@@ -17,17 +18,16 @@ from ksched.framework.decide.evaluation import PluginScores, Scored
 from ksched.framework.decide.invoke import check_bounds
 from ksched.framework.decide.score_part import ScorePart
 from ksched.framework.decide.verdicts import PASSES, Verdicts
-from ksched.framework.normalizers import MAX_NODE_SCORE
 from ksched.tables import IMAGES, NODE, USAGE, NodeView
-from ksched.tables.arrays import AnyArray, Int32Array, Int64Array, IntArray
+from ksched.tables.arrays import AnyArray, FloatArray, Int32Array, IntArray
 from ksched.tables.changes import Rows, rows_where
 
 if TYPE_CHECKING:
     from ksched.framework.decide.signature_entry import SignatureEntry
 
-REJECTED = -1
+REJECTED = -math.inf
 """The total of a node that is not feasible."""
-UNSCORED = 1 << 62
+UNSCORED = math.inf
 """The total of a feasible node that has yet to be scored."""
 _UNCHECKED = -1
 _MAX_STATES = 1 << 12
@@ -67,14 +67,16 @@ class StateTotals:
         self._dynamic = [part for part in entry.parts if part.column.groups & USAGE]
         self._static_parts = [part for part in entry.parts if not part.column.groups & USAGE]
         self._constant = entry.base + sum(part.weight * (part.constant or 0) for part in self._static_parts)
+        self._sum_type = np.int64 if all(part.plugin.scale.is_integer for part in entry.parts) else np.float64
         self._reads = self._dynamic_reads()
         self._state_of = state_function(table, self._reads | USAGE) or int
-        self._known: dict[Hashable, tuple[int, int]] = {}
+        self._known: dict[Hashable, tuple[int, float]] = {}
         """The dynamic filters' verdict and the total, by state."""
         self.first: Int32Array = entry.first.copy()
-        self.totals: Int64Array = np.full(table.n, REJECTED)
+        self.totals: FloatArray = np.full(table.n, REJECTED)
         self.totals[scored.rows] = scored.totals
-        self._firsts, self._totals = self.first.data, self.totals.data
+        self._firsts = self.first.data
+        self._totals = cast("memoryview[float]", self.totals.data)
         self._static: Int32Array = np.zeros(table.n, dtype=np.int32)
         """The first verdict of the static filters."""
         for column in reversed(entry.columns):
@@ -159,7 +161,7 @@ class StateTotals:
                     self._set_total(row, total)
         return missing
 
-    def _set_total(self, row: int, total: int) -> None:
+    def _set_total(self, row: int, total: float) -> None:
         before, self._totals[row], tied = self._totals[row], total, self._tied
         if total == UNSCORED and self._unscored is not None:
             self._unscored = [*self._unscored, row] if len(self._unscored) < _FEW_ROWS else None
@@ -172,7 +174,7 @@ class StateTotals:
         elif before == self._top:
             del tied[bisect_left(tied, row)]
 
-    def _remember(self, states: Iterable[Hashable], results: Iterable[tuple[int, int]]) -> None:
+    def _remember(self, states: Iterable[Hashable], results: Iterable[tuple[int, float]]) -> None:
         if len(self._known) > _MAX_STATES:
             self._known.clear()
         self._known.update(zip(states, results, strict=True))
@@ -225,13 +227,14 @@ class StateTotals:
     def _has_one_feasible_node(self) -> bool:
         return len(self.first) == 1 or np.count_nonzero(self.first) == len(self.first) - 1
 
-    def _sum(self, rows: Rows, *, lists_scores: bool = False) -> Int64Array:
-        totals = np.full(len(rows), self._constant)
+    def _sum(self, rows: Rows, *, lists_scores: bool = False) -> AnyArray:
+        totals = np.full(len(rows), self._constant, dtype=self._sum_type)
         for part in self._dynamic:
             raw = part.column.results(rows)
-            if not (raw.item(raw.argmin()) >= 0 and raw.item(raw.argmax()) <= MAX_NODE_SCORE):
+            scale = part.plugin.scale
+            if not scale.contains(raw):
                 check_bounds(part.plugin, raw, raw, NodeView(self.table, rows))
-            scores = raw.astype(np.int64, copy=False)
+            scores = scale.points(raw)
             if lists_scores:
                 self._scores[part].listed[rows] = scores
             totals += scores if part.weight == 1 else part.weight * scores
@@ -277,26 +280,31 @@ class StateTotals:
             exceptions[row] = PASSES
         self._unchecked -= len(new)
 
+    def feasible_rows(self) -> IntArray:
+        """Return the rows that pass the filters, ascending."""
+        return (self.totals > REJECTED).nonzero()[0]
+
     def _feasible(self) -> Scored:
-        rows = (self.totals >= 0).nonzero()[0]
+        rows = self.feasible_rows()
         return Scored(rows, self.totals[rows], self.parts)
 
 
 class _StateScores:
     """:class:`~.evaluation.PluginScores` of a dynamic plugin, which are looked up only for a record."""
 
-    __slots__ = ("_column", "_is_listed", "listed", "name", "weight")
+    __slots__ = ("_column", "_is_listed", "_scale", "listed", "name", "weight")
     constant = None
 
     def __init__(self, part: ScorePart, scored: IntArray, is_listed: bytearray) -> None:
         self.name, self.weight, self._column, self._is_listed = part.name, part.weight, part.column, is_listed
-        self.listed = np.zeros(len(is_listed), dtype=np.int8)
+        self._scale = part.plugin.scale
+        self.listed = np.zeros(len(is_listed), dtype=np.int8 if self._scale.is_integer else np.float64)
         self.listed[scored] = part.of(scored)
 
     def of(self, rows: IntArray) -> AnyArray:
-        return np.fromiter(self.of_few(rows.tolist()), np.int64, len(rows))
+        return np.fromiter(self.of_few(rows.tolist()), np.float64, len(rows))
 
-    def of_few(self, rows: list[int]) -> Iterable[int]:
+    def of_few(self, rows: list[int]) -> Iterable[float]:
         is_listed, listed = self._is_listed, self.listed.item
         memoised = iter(self._column.results_of_few([row for row in rows if not is_listed[row]]))
-        return [listed(row) if is_listed[row] else int(next(memoised)) for row in rows]
+        return [listed(row) if is_listed[row] else self._scale.point(next(memoised)) for row in rows]

@@ -70,6 +70,8 @@ class Verdicts:
     def __init__(self) -> None:
         self._ids: dict[Verdict, int] = {}
         self.table: list[Verdict | None] = [None]
+        self.plugins: set[str] = set()
+        """The plugins that have given a verdict, even if only for a node that an earlier filter had rejected."""
         self._errors: set[int] = set()
         self.has_errors = False
         """Whether any verdict so far is an error."""
@@ -84,6 +86,7 @@ class Verdicts:
         if found is None:
             found = self._ids[verdict] = len(self.table)
             self.table.append(verdict)
+            self.plugins.add(verdict.plugin)
             if verdict.code is Code.ERROR:
                 self._errors.add(found)
                 self.has_errors = True

@@ -20,15 +20,16 @@ from ksched.tables.arrays import AnyArray, IntArray
 _FIRST_DECISIONS = 24
 """These are all checked. Afterwards the gaps grow by an eighth each time, up to _LONGEST_GAP."""
 _LONGEST_GAP = 500
+_DEPENDENCE = "depends on other nodes or on earlier calls"
+_ROUNDING = "is rounded differently for another number of nodes, as a matrix product is"
 
 
 class NotNodeLocal(PluginError):
     """The result of ``plugin`` for a node depends on more than that node and the pod's signature."""
 
-    def __init__(self, plugin: str, method: str, node: str) -> None:
+    def __init__(self, plugin: str, method: str, node: str, cause: str = _DEPENDENCE) -> None:
         super().__init__(
-            f"plugin {plugin} declares node_local = True, but its {method} for node {node} depends on other nodes or "
-            "on earlier calls",
+            f"plugin {plugin} declares node_local = True, but its {method} for node {node} {cause}",
             hint="remove node_local = True",
         )
         self.plugin = plugin
@@ -99,11 +100,13 @@ class NodeLocalCheck:
                 self._compare(plugin, "score", scored[place], raw[place], single)
 
     def _compare(self, plugin: PluginRecord, method: str, rows: IntArray, expected: AnyArray, found: AnyArray) -> None:
-        # Vectorised floating-point functions may round differently for arrays of different lengths.
-        is_float = "f" in (expected.dtype.kind, found.dtype.kind)
-        agrees = np.isclose(found, expected, rtol=1e-9, atol=1e-12, equal_nan=True) if is_float else found == expected
-        if not agrees.all():
-            raise NotNodeLocal(plugin.name, method, self._plugins.table.node_names[rows[agrees.argmin()]])
+        # Even the last bit decides a tie, so results that only round differently must not be cached either.
+        agrees = (found == expected) | (np.isnan(found) & np.isnan(expected))
+        if agrees.all():
+            return
+        node = self._plugins.table.node_names[rows[agrees.argmin()]]
+        is_rounding = found.dtype.kind == "f" and np.allclose(found, expected, equal_nan=True)
+        raise NotNodeLocal(plugin.name, method, node, _ROUNDING if is_rounding else _DEPENDENCE)
 
 
 def _telling(results: AnyArray) -> list[slice]:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import difflib
 import inspect
 import multiprocessing
 import sys
 import traceback
 from bdb import BdbQuit
 from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
 from functools import cache
 from pathlib import Path
 from types import FunctionType, GeneratorType
@@ -18,23 +19,24 @@ import numpy as np
 
 from ksched.errors import NO_DEBUGGER, InputError, PluginError, nearest
 from ksched.framework import protocols
-from ksched.framework.code_names import mentioned_names
 from ksched.framework.cycle import NodeLocalPod
 from ksched.framework.descheduling import STRATEGY_POINTS
+from ksched.framework.diagnostics.misspellings import (
+    misspelt_declarations,
+    misspelt_methods,
+    plain_spelling,
+    written_names,
+)
 from ksched.objects import CPU, MEMORY, PODS
 from ksched.tables import NodeView, PodView
 
 if TYPE_CHECKING:
     from ksched.framework.plugin_record import PluginRecord
 
-_DECLARED = {"normalizer": "normalizer", "nodelocal": "node_local", "arg": "Args"}
-"""Attributes that a plugin may declare, keyed by :func:`_plain`."""
-_TYPO_SIMILARITY = 0.8
-"""That of "socre" and "score"."""
 _WORDS_FOR_LATENCY = ("trip", "rtt", "distance", "delay")
 _ANY_INSTANCE = object()
 """What a method is bound to, so that its parameters are those that a call has to give."""
-_OWN = ("ksched.", "ksched_plugins.")
+_ignores_misspelt_hooks = ContextVar("ignores_misspelt_hooks", default=False)
 
 
 @cache
@@ -63,7 +65,11 @@ def _hooks_of_family(is_strategy: bool) -> list[str]:
 
 def definition(method: str) -> str:
     """Format a hook's signature, such as "def score(self, cycle, pod, nodes)"."""
-    return f"def {method}({', '.join(('self', *checked_hooks()[method]))})"
+    return _definition(method, checked_hooks()[method])
+
+
+def _definition(method: str, parameters: tuple[str, ...]) -> str:
+    return f"def {method}({', '.join(('self', *parameters))})"
 
 
 def line_of(cls: type, method: str) -> str:
@@ -74,7 +80,9 @@ def line_of(cls: type, method: str) -> str:
 
 
 def check_methods(cls: type, name: str, *, where: str | None = None, is_strategy: bool = False) -> None:
-    """Raise InputError if a method with a hook's name cannot take that hook's arguments."""
+    """Raise InputError if a hook is misspelt, or cannot take its arguments."""
+    if not _ignores_misspelt_hooks.get():
+        _check_spelling(cls, name, where, is_strategy)
     for method in _hooks_of_family(is_strategy):
         member = inspect.getattr_static(cls, method, None)
         if member is None or not protocols.has_method(cls, method):
@@ -98,59 +106,46 @@ def _check_hook(hook: Any, method: str, subject: str, where: str | None) -> None
         raise InputError(f"{subject} {problem}", where=where, hint=hint)
 
 
-def misspelt(cls: type) -> Iterator[str]:
-    """Yield a suggestion for each unused method or attribute whose name looks like a misspelt hook."""
-    names = dict.fromkeys(_written(cls))
-    for written in names:
-        meant = _meant_hook(cls, written) or _DECLARED.get(_plain(written))
-        if meant is None or meant in names or written in mentioned_names(cls, outside=written):
-            continue
-        hint = definition(meant) if meant in hooks() else f"{meant} = ..."
-        yield f"{written}{line_of(cls, written)} is never used; did you mean {meant}? Write {hint}"
+@contextmanager
+def ignoring_misspelt_hooks() -> Iterator[None]:
+    """Load plugins in spite of their misspelt hooks, as the stored runs of releases up to 0.17 did."""
+    token = _ignores_misspelt_hooks.set(True)
+    try:
+        yield
+    finally:
+        _ignores_misspelt_hooks.reset(token)
 
 
-def _meant_hook(cls: type, written: str) -> str | None:
-    """Return the hook that a method seems to be meant as. The less its name says so, the more its parameters must."""
-    method = inspect.getattr_static(cls, written)
-    if written in hooks() or not isinstance(method, FunctionType):
-        return None
-    parameters = tuple(inspect.signature(method).parameters)[1:]
-    if (hook := _hook_like(written)) is not None:
-        is_plural = written == f"{hook}s"  # "scores" and "filters" are ordinary names for helpers
-        return None if is_plural and len(parameters) != len(hooks()[hook]) else hook
-    alike = [hook for hook, expected in hooks().items() if parameters and expected == parameters]
-    # A longer name, such as "filter_by", has another word and not a typo.
-    alike = [hook for hook in alike if abs(len(hook) - len(written)) <= 1]
-    return next(iter(difflib.get_close_matches(written, alike, n=1, cutoff=_TYPO_SIMILARITY)), None)
+def _check_spelling(cls: type, name: str, where: str | None, is_strategy: bool) -> None:
+    own_hooks = {hook: checked_hooks()[hook] for hook in _hooks_of_family(is_strategy)}
+    for written, meant, parameters in misspelt_methods(cls, own_hooks):
+        problem = f"plugin {name}: {written}{line_of(cls, written)} is never called; did you mean {meant}?"
+        hint = f"write {_definition(meant, parameters)}, or rename it to _{written} if it is a helper"
+        raise InputError(problem, where=where, hint=hint)
+
+
+def declaration_warnings(cls: type) -> Iterator[str]:
+    """Yield a suggestion for each unused attribute whose name looks like a misspelt declaration."""
+    for written, meant, _ in misspelt_declarations(cls):
+        yield f"{written} is never used; did you mean {meant}? Write {meant} = ..."
 
 
 def meant_methods(cls: type) -> str | None:
     """Suggest the intended hook for a class that implements no extension point."""
     if any(hasattr(cls, method) for method in STRATEGY_POINTS.values()):
         return "this is a plugin of the descheduler: name it under autoscaling.descheduler.strategies in an experiment"
-    if "replace_pods" in _written(cls) and not any(_hook_like(name) == "set_requests" for name in _written(cls)):
+    names = written_names(cls)
+    if "replace_pods" in names and not any(_hook_like(name) == "set_requests" for name in names):
         return f"replace_pods is called only for a plugin that sets requests: add {definition('set_requests')}"
-    for written in _written(cls):
+    for written in names:
         meant = _hook_like(written) or nearest(written, protocols.POINTS.values())
         if meant is not None and meant in hooks():
             return f"{written}{line_of(cls, written)} is not an extension point: write {definition(meant)}"
     return None
 
 
-def _written(cls: type) -> Iterator[str]:
-    """Yield the public names that a plugin's author wrote in the class and its bases."""
-    for base in cls.__mro__[:-1]:
-        if not base.__module__.startswith(_OWN):
-            yield from (name for name in vars(base) if not name.startswith("_"))
-
-
 def _hook_like(written: str) -> str | None:
-    return next((hook for hook in hooks() if _plain(hook) == _plain(written)), None)
-
-
-def _plain(name: str) -> str:
-    """Normalise a name's case, underscores, plural and British spelling."""
-    return name.lower().replace("_", "").replace("normalis", "normaliz").rstrip("s")
+    return next((hook for hook in hooks() if plain_spelling(hook) == plain_spelling(written)), None)
 
 
 def _wrong_parameters(hook: Any, wanted: tuple[str, ...]) -> str | None:

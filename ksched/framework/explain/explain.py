@@ -88,7 +88,7 @@ class Explainer:
         details, skipped = self._scored(feasible)
         totals = np.full(int(feasible.sum()), 0 if self.framework.deciding.scores else NO_OPINION, dtype=np.int64)
         for detail in details:
-            totals += detail.weighted
+            totals = totals + detail.weighted
         return Explanation(
             self.pod,
             self.names,

@@ -10,6 +10,7 @@ import numpy as np
 
 from ksched.common.encoding import printable
 from ksched.common.nouns import count
+from ksched.common.points import points_text
 from ksched.framework.decide.evaluation import PreFilterOutcome
 from ksched.framework.decisions import Decision, ScoreDetail
 from ksched.framework.explain.obstacles import Obstacle, Shortage, distinct, first, only_on
@@ -17,7 +18,7 @@ from ksched.framework.status import Code, Status
 from ksched.objects import CPU, PODS, shown
 from ksched.objects.wellknown import FINISHED
 from ksched.tables import PodView
-from ksched.tables.arrays import BoolArray, Int64Array
+from ksched.tables.arrays import AnyArray, BoolArray
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -56,7 +57,7 @@ class Explanation:
     feasible: BoolArray
     skipped_scores: tuple[str, ...]
     scores: tuple[ScoreDetail, ...]
-    totals: Int64Array
+    totals: AnyArray
     decision: Decision
     blocked: dict[int, Status] = field(default_factory=dict)
     """Rows that reject the pod once the nominated pods it must yield to are counted as running there, and why."""
@@ -197,7 +198,7 @@ class Explanation:
         rows = [self.nodes[row] for row in np.flatnonzero(self.feasible)]
         position = {name: i for i, name in enumerate(rows)}
         cells = [
-            (node, d.plugin, d.raw[position[node]].item(), int(d.normalized[position[node]]), d.weight)
+            (node, d.plugin, d.raw[position[node]].item(), d.normalized.item(position[node]), d.weight)
             for node in self.ranking()["node"]
             for d in self.scores
         ]
@@ -302,5 +303,6 @@ def _lead(explanation: Explanation) -> str:
     parts = lead.drop("total")
     parts = parts[parts != 0]
     most = parts.reindex(parts.abs().sort_values(ascending=False, kind="stable").index)
-    detail = ", ".join(f"{plugin} {points:+d}" for plugin, points in most.items())
-    return f"{count(int(lead['total']), 'point')} ahead of {beaten} ({detail})"
+    detail = ", ".join(f"{plugin} {points_text(points, '+')}" for plugin, points in most.items())
+    unit = "point" if lead["total"] == 1 else "points"
+    return f"{points_text(lead['total'])} {unit} ahead of {beaten} ({detail})"

@@ -7,6 +7,7 @@ in pkg/scheduler.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 import numpy as np
@@ -27,7 +28,11 @@ class GroupPlacementPlugins:
 
     def __init__(self, profile: Profile, plugins: Mapping[str, PluginRecord]) -> None:
         self._generators = [plugins[enabled.plugin.name] for enabled in profile.points["placementGenerate"]]
-        self._scorers = [(plugins[e.plugin.name], e.weight) for e in profile.points["placementScore"]]
+        self._scorers: list[tuple[PluginRecord, int]] = []
+        for entry in profile.points["placementScore"]:
+            plugin = plugins[entry.plugin.name]
+            scale = profile.score_scale("placementScore", plugin)
+            self._scorers.append((replace(plugin, scale=scale), entry.weight))
 
     def generate(self, cycle: Cycle, group: PodGroupInfo) -> dict[str, frozenset[str] | None] | Status:
         """Return the node names of each placement (None: all nodes), or a rejecting status."""
@@ -45,7 +50,7 @@ class GroupPlacementPlugins:
 
     def best(self, cycle: Cycle, group: PodGroupInfo, ways: Sequence[PodGroupAssignments]) -> int:
         """Return the index of the best placement in ``ways``, breaking ties at random."""
-        totals = np.zeros(len(ways), dtype=np.int64)
+        totals = np.zeros(len(ways))
         for plugin, weight in self._scorers if len(ways) > 1 else ():
             cycle.plugin = plugin.name
             scores = np.array([plugin.call("score_placement", cycle, group, way) for way in ways])
@@ -53,18 +58,20 @@ class GroupPlacementPlugins:
                 scores = plugin.call("normalize_placement_score", cycle, group, scores)
             scores = raw_scores(plugin, scores, len(ways), "score_placement")
             _check(plugin, scores, ways)
-            totals += weight * scores.astype(np.int64)
+            totals += weight * plugin.scale.points(scores)
         tied = (totals == totals.max()).nonzero()[0]
         cycle.plugin = "selectPlacement"
         return int(tied[cycle.random() % len(tied)])
 
 
 def _check(plugin: PluginRecord, scores: Any, ways: Sequence[PodGroupAssignments]) -> None:
-    outside = ~((scores >= 0) & (scores <= MAX_NODE_SCORE))
+    scale = plugin.scale
+    outside = ~((scores >= scale.lowest) & (scores <= scale.highest))
     if outside.any():
         place = int(outside.nonzero()[0][0])
+        expected = "a finite number" if scale.has_any_range else f"a finite number from 0 to {MAX_NODE_SCORE}"
         raise PluginError(
             f"plugin {plugin.name}: score of placement {ways[place].placement!r} is {scores[place]}, "
-            f"expected a finite number from 0 to {MAX_NODE_SCORE}",
+            f"expected {expected}",
             hint="bring it into the range in normalize_placement_score(cycle, group, scores)",
         )

@@ -306,8 +306,11 @@ class PlanBasis:
             evaluation = framework.evaluation(pod, framework.new_cycle(pod, now=self._now))
             status = evaluation.pre_filter().status
             if status is not None:
+                framework.note_rejections(evaluation)
                 return dict.fromkeys(range(table.n), f"{status.plugin} rejects it: {'; '.join(status.reasons)}")
-            first = evaluation.filter(None).first
+            filtered = evaluation.filter(None)
+            framework.note_rejections(evaluation, filtered)
+            first = filtered.first
             verdicts = {row: framework.verdicts[first.item(row)] for row in rows if first[row] != PASSES}
             rejections = {
                 row: f"{verdict.plugin} rejects node {table.node_names[row]}: {'; '.join(verdict.reasons)}"

@@ -169,5 +169,5 @@ def scores_table(found: Sequence[Divergence]) -> pd.DataFrame:
                 if not result["scores"]:
                     rows.append(shared)
     frame = pd.DataFrame(rows, columns=_SCORE_COLUMNS)
-    whole = dict.fromkeys(("normalized", "weight", "points", "total"), "Int64")
-    return frame.astype({"raw": "Float64", **whole})
+    scores = dict.fromkeys(("raw", "normalized", "points", "total"), "Float64")
+    return frame.astype({"weight": "Int64", **scores})

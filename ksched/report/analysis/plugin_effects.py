@@ -22,7 +22,6 @@ HEADINGS = {
     "tied": "tied all",
     "decided": "decided",
     "outvoted": "outvoted",
-    "truncated": "truncated",
     "refused": "refused",
     "lowered": "lowered a request",
     "raised": "raised one",
@@ -31,6 +30,7 @@ HEADINGS = {
 _EFFECTS = list(EFFECTS)
 _MIN_DECISIONS = 10
 """Fewer say too little about a plugin."""
+_SAMPLED_POINTS = frozenset({"filter", "score"})
 _UNASKED = {
     "offeringScore": "the autoscaler never had a choice of machines; give Karpenter a table with --price FILE, or "
     "the cluster-autoscaler several groups",
@@ -38,8 +38,6 @@ _UNASKED = {
     "requests": "no pod with measured usage was created, so it set no requests",
 }
 """These decisions are all counted, so it is certain that a plugin was not asked."""
-_OFTEN = 0.01
-"""A small share matters: one pod on an empty node keeps it in use, and draws others to it."""
 
 
 def shares_of(counts: pd.DataFrame, by: Sequence[str] = ()) -> pd.DataFrame:
@@ -67,7 +65,7 @@ def effect_shares(runs_by_policy: Mapping[str, Iterable[Run]]) -> pd.DataFrame:
 
 def telling(shares: pd.DataFrame, own: Collection[str]) -> pd.DataFrame:
     """Select the rows of the user's ``own`` plugins, of the tie-break, and of the others that did anything."""
-    has_acted = (shares["rejected_some"] > 0) | (shares["tied"] < 1) | (shares["truncated"] > 0)
+    has_acted = (shares["rejected_some"] > 0) | (shares["tied"] < 1)
     has_acted |= (shares["refused"] > 0) | (shares["point"] == "requests")
     return shares[has_acted | shares["plugin"].isin(list(own)) | (shares["point"] == TIE_BREAK)]
 
@@ -86,7 +84,7 @@ def share_texts(row: Mapping[Any, Any], effects: Iterable[str] = tuple(HEADINGS)
 
 
 def effect_warnings(results: Results, variants: Mapping[str, Sequence[Run]] | None = None) -> list[WarningRecord]:
-    """Warn of each plugin of the user that had no effect in any run of a policy, or was often truncated.
+    """Warn of each plugin of the user that had no effect in any run of a policy.
 
     A sweep may switch a plugin off on purpose, so only the given ``variants`` are also judged on their own.
     """
@@ -96,12 +94,26 @@ def effect_warnings(results: Results, variants: Mapping[str, Sequence[Run]] | No
             by_policy.setdefault(run.axes["policy"], []).append(run)
     warnings: dict[tuple[str, str], WarningRecord] = {}
     for policy, runs in {**by_policy, **(variants or {})}.items():
-        own = {name: points for run in runs for name, points in run.facts.get("own_plugins", {}).items()}
+        own = _doubtful_points(runs)
         explained = {name for run in runs for name in run.facts.get("warned_plugins", ())}
         under = "" if by_policy.keys() == {policy} else f" (under {policy})"
         for key, warning in warnings_of(effect_shares({policy: runs}), own, explained).items():
             warnings.setdefault(key, replace(warning, text=warning.text + under))
     return list(warnings.values())
+
+
+def _doubtful_points(runs: Sequence[Run]) -> dict[str, set[str]]:
+    """Return the points of the user's plugins that the counts may show to be without effect, by plugin.
+
+    The counts of filters and scores are a sample, so these must also have been idle in all decisions of every run.
+    """
+    doubtful: dict[str, set[str]] = {}
+    for run in runs:
+        for name, points in run.facts.get("own_plugins", {}).items():
+            idle = run.facts.get("idle_plugins", {}).get(name, ())
+            acting = _SAMPLED_POINTS.difference(idle)
+            doubtful[name] = doubtful.get(name, set(points)) - acting
+    return doubtful
 
 
 def warnings_of(
@@ -120,22 +132,12 @@ def warnings_of(
         had_effect = any(row[effect] > 0 for effect in ("rejected_some", "decided", "refused", *REQUEST_EFFECTS))
         if name in explained and not had_effect:
             continue
-        if row["truncated"] >= _OFTEN:
-            warnings[name, "truncated"] = about_plugin(name, _truncation(row))
-        elif row["refused"] == 1:
+        if row["refused"] == 1:
             text = f"it refused all {row['decisions']:,} proposals; one for an empty node has no pods"
             warnings[name, row["point"]] = about_plugin(name, text)
         elif not had_effect:
             warnings[name, row["point"]] = about_plugin(name, _no_effect(row))
     return warnings
-
-
-def _truncation(row: Mapping[Any, Any]) -> str:
-    return (
-        f"scores are cut to whole numbers, which changed the node in {row['truncated']:.0%} of {row['decisions']:,} "
-        "sampled decisions. To let the smallest difference decide, declare normalizer = BestOnlyNormalizer(), "
-        "from ksched.framework"
-    )
 
 
 def _no_effect(row: Mapping[Any, Any]) -> str:
@@ -146,12 +148,12 @@ def _no_effect(row: Mapping[Any, Any]) -> str:
     if row["point"] == "offeringScore":
         reason = "it gave all offerings the same score" if row["tied"] == 1 else "the autoscaler chooses the same"
         return f"its score changed none of {row['decisions']:,} choices of a machine: {reason}"
-    sample = f"in {row['decisions']:,} sampled decisions"
     if row["point"] == "filter":
         advice = "if this workload should reach its limit, check the units: CPU is in millicores, and memory in bytes"
-        return f"{sample}, its filter rejected no node that the filters before it had kept; {advice}"
+        return f"its filter rejected no node that the filters before it had kept; {advice}"
+    sample = f"its score changed no choice. In {row['decisions']:,} sampled decisions"
     if row["tied"] == 1:
         return f"{sample}, it gave all feasible nodes the same score; check that what it reads differs between nodes"
     if row["outvoted"] > 0:
-        return f"{sample}, its score changed no choice, since the others outvoted it; raise its weight or its range"
-    return f"{sample}, its score changed no choice, since the others agreed with it; try it as the only score"
+        return f"{sample}, the others outvoted it; raise its weight or its range"
+    return f"{sample}, the others agreed with it; try it as the only score"

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from markupsafe import Markup, escape
 
+from ksched.common.points import points_text
 from ksched.common.readings import Reading, distinct, stored_readings
 from ksched.common.result_directory.layout import kubernetes_of
 from ksched.common.shell import quoted
@@ -369,9 +370,9 @@ def _score_cells(verdict: Mapping[str, Any], plugins: Sequence[str], chosen: boo
         if score is None:
             cells.append(Cell(NOTHING))
         else:
-            parts = f"{score['normalized']} × {score['weight']}"
-            cells.append(Cell(f"{score['points']:,}", parts, hint=f"raw score {score['raw']:g}"))
-    return [*cells, Cell(f"{verdict['total']:,}", "chosen" if chosen else "", "chosen" if chosen else "")]
+            parts = f"{points_text(score['normalized'])} × {score['weight']}"
+            cells.append(Cell(points_text(score["points"], ","), parts, hint=f"raw score {score['raw']:g}"))
+    return [*cells, Cell(points_text(verdict["total"], ","), "chosen" if chosen else "", "chosen" if chosen else "")]
 
 
 def _provenance(comparison: Comparison) -> list[tuple[str, str]]:

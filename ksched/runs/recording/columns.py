@@ -39,7 +39,7 @@ def times(values: array[int], rows: slice = _ALL) -> pa.Array:
     return pa.array(known, mask=known == NEVER)
 
 
-def numbers(values: array[int]) -> np.ndarray[tuple[int], np.dtype[Any]]:
+def numbers(values: array[Any]) -> np.ndarray[tuple[int], np.dtype[Any]]:
     """Return a zero-copy NumPy view; the array cannot grow while the view exists."""
     kind = np.dtype(values.typecode)
     return np.frombuffer(values, dtype=kind) if values else np.zeros(0, dtype=kind)

@@ -13,7 +13,7 @@ import pyarrow as pa
 from ksched.framework import Decision, Rejection
 from ksched.framework.decide.verdicts import Verdicts
 from ksched.framework.decisions import Ranking, Tally
-from ksched.runs.recording.columns import integers, numbers
+from ksched.runs.recording.columns import numbers
 
 REJECTION_TYPE = pa.struct(
     [pa.field("plugin", pa.string()), pa.field("reason", pa.string()), pa.field("nodes", pa.int32())]
@@ -142,9 +142,7 @@ def _lists(offsets: Ints, plugins: pa.Array, reasons: pa.Array, nodes: Ints) -> 
 TOP = 5
 """The number of best nodes that a decision keeps, with every plugin's weighted score."""
 
-TOP_TYPE = pa.struct(
-    [pa.field("node", pa.string()), pa.field("total", pa.int64()), pa.field("scores", pa.map_(pa.string(), pa.int64()))]
-)
+TOP_TYPE = pa.struct({"node": pa.string(), "total": pa.float64(), "scores": pa.map_(pa.string(), pa.float64())})
 
 
 class TopLog:
@@ -156,8 +154,8 @@ class TopLog:
         self._layout_of = array("q")
         self._lengths = array("q")
         self._nodes: list[str] = []
-        self._totals = array("q")
-        self._scores = array("q")
+        self._totals = array("d")
+        self._scores = array("d")
 
     def extend(self, decisions: Iterable[Decision]) -> None:
         """Record the best nodes of some decisions."""
@@ -174,7 +172,7 @@ class TopLog:
 
     def to_arrow(self) -> pa.Array:
         """Return list<struct<node, total, scores>> by decision."""
-        columns = [pa.array(self._nodes, pa.string()), integers(self._totals), self._score_maps()]
+        columns = [pa.array(self._nodes, pa.string()), pa.array(np.array(self._totals)), self._score_maps()]
         candidates = pa.StructArray.from_arrays(columns, fields=list(TOP_TYPE))
         return pa.ListArray.from_arrays(pa.array(_offsets(numbers(self._lengths)), pa.int32()), candidates)
 

@@ -135,7 +135,7 @@ class _DecisionColumns:
         self._node: list[str | None] = []
         self._evaluated = array("q")
         self._feasible = array("q")
-        self._score: list[int | None] = []
+        self._score: list[float | None] = []
         self._tied = array("q")
         self._top = TopLog()
         # By number of the decision; few have any.
@@ -185,7 +185,7 @@ class _DecisionColumns:
                 "node": pa.array(self._node, pa.string()),
                 "evaluated": integers(self._evaluated, pa.int32()),
                 "feasible": integers(self._feasible, pa.int32()),
-                "score": pa.array(self._score, pa.int64()),
+                "score": pa.array(self._score, pa.float64()),
                 "tied": integers(self._tied, pa.int32()),
                 "top": self._top.to_arrow(),
                 "rejections": self._rejections.to_arrow(),

@@ -10,6 +10,7 @@ import pyarrow as pa
 from ksched.common.accounting.names import EFFECTS
 from ksched.framework import Framework
 from ksched.framework.decide.effects import EffectCounter
+from ksched.framework.diagnostics.plugin_watch import deciding_points
 from ksched.runs.feature import Feature
 
 _USUAL_SHARE = 1 / 200
@@ -29,7 +30,20 @@ def sampled_share(pods: int, jobs: int) -> float:
 def count_effects(frameworks: Iterable[Framework], share: float) -> None:
     """Let some frameworks count what their plugins do for a share of the pods."""
     for framework in frameworks:
-        framework.effects = EffectCounter(framework.deciding, framework.seed, share)
+        own = deciding_points(framework.records.values())
+        expected = [(name, point) for name, points in own.items() for point in points]
+        framework.effects = EffectCounter(framework.deciding, framework.seed, share, expected)
+
+
+def idle_plugins(frameworks: Iterable[Framework]) -> dict[str, list[str]]:
+    """Return the points at which a user's filter or score has had no effect in any decision so far, by plugin."""
+    counters = [framework.effects for framework in frameworks if framework.effects is not None]
+    expected = {pair for counter in counters for pair in counter.expected}
+    acting = {pair for counter in counters for pair in counter.expected - counter.idle()}
+    idle: dict[str, list[str]] = {}
+    for name, point in sorted(expected - acting):
+        idle.setdefault(name, []).append(point)
+    return idle
 
 
 def effects_table(frameworks: Sequence[Framework], features: Iterable[Feature[Any]] = ()) -> pa.Table:

@@ -122,7 +122,6 @@ def size_pools(
             with unknown_names_of(profiles) as unknown, watching_plugins(plugins) as watch:
                 pool_plan = planner.run()
             answers[policy] = _answer(cluster, pool_plan)
-            watch.check_scores(len(cluster.present))
             known_names = partial(_known_names, trace, cluster, profiles[0])
             unknown.check_resources(known_names)
             of_plugins += watch.warnings()

@@ -23,7 +23,13 @@ from typing import Any, NoReturn, TextIO
 from ksched.errors import InputError, KschedError
 from ksched.framework.configure.private_copy import PrivateCopy
 from ksched.framework.configure.registry import PluginClass, find
-from ksched.framework.diagnostics.mistakes import check_methods, definition, line_of, meant_methods, misspelt
+from ksched.framework.diagnostics.mistakes import (
+    check_methods,
+    declaration_warnings,
+    definition,
+    line_of,
+    meant_methods,
+)
 from ksched.framework.plugin_record import PluginRecord, read_plugin
 from ksched.framework.protocols import POINTS
 from ksched.framework.signing import RETRY_POINTS, blocks_bulk_retries, is_undeclared_filter
@@ -281,8 +287,8 @@ def never_undone(subject: Subject) -> Iterator[str]:
 
 
 def misnamed(subject: Subject) -> Iterator[str]:
-    """Detect misspelt hook names, and attributes that look like declarations but are none."""
-    yield from misspelt(subject.found.cls)
+    """Detect attributes that look like declarations but are none."""
+    yield from declaration_warnings(subject.found.cls)
     yield from subject.found.record.ignored
 
 

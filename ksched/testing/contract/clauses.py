@@ -23,8 +23,6 @@ from ksched.framework.configure.private_copy import PrivateCopy
 from ksched.framework.configure.registry import PluginClass
 from ksched.framework.diagnostics.mistakes import wrong_answer
 from ksched.framework.diagnostics.plugin_watch import (
-    ScoreRange,
-    final_score_method,
     has_nan,
     nan_rank_warning,
     watching_plugins,
@@ -193,23 +191,17 @@ def _hint_on_node_names(cause: BaseException | None, table: NodeTable) -> str:
 
 
 def in_range(subject: Subject) -> Iterator[str]:
-    """Scores of nodes with room for the pod are finite and within 0..100 after normalisation."""
+    """Scores of nodes with room for the pod are finite, and within 0..100 after a declared normaliser."""
     probe = subject.probe()
-    scores = ScoreRange()
     for scenario, table, pod in subject.questions():
         answer = subject.answer(probe, table, pod)
         if answer is None or not scenario.usable:
             continue
-        scores.add(np.array([score for score in (answer.raw or {}).values() if np.isfinite(score)]))
         passes = np.array([not (answer.filter or {}).get(name) for name in table.names().tolist()], dtype=np.bool_)
         try:
             probe.normalized(table, pod, np.flatnonzero(passes & fitting(table, pod)))
         except KschedError as error:
             yield _without_hint(error)
-    # Another narrow range may be due to these small clusters, so only a run refuses it.
-    is_unscaled_share = scores.is_share and final_score_method(probe.record) == "score"
-    if is_unscaled_share and (mistake := scores.mistake(type(probe.plugin), "score")):
-        yield mistake
 
 
 def resource_names(subject: Subject) -> Iterator[str]:

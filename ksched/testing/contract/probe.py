@@ -10,7 +10,7 @@ import math
 import threading
 import time
 from collections.abc import Hashable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -67,7 +67,9 @@ class Probe:
 
     def __init__(self, plugin: Any, objects: Listers | None = None) -> None:
         self.plugin = plugin
-        self.record = read_plugin(plugin)
+        record = read_plugin(plugin)
+        self.record = replace(record, scale=record.scale_at("score", weights=[1]))
+        """As that of a policy's only score."""
         self.objects = objects if objects is not None else Listers()
         self.node_local = self.record.node_local
 
@@ -129,8 +131,8 @@ class Probe:
         return codes, _by_name(view, codes, verdicts)
 
     @np.errstate(divide="ignore", invalid="ignore")
-    def normalized(self, table: NodeTable, pod: PodView, rows: IntArray) -> dict[str, int] | None:
-        """Return normalised scores of ``rows``; raise PluginError outside 0..100. None if Score is skipped."""
+    def normalized(self, table: NodeTable, pod: PodView, rows: IntArray) -> dict[str, float] | None:
+        """Return normalised scores of ``rows``; raise PluginError for an invalid one. None if Score is skipped."""
         args = self.args(table, pod)
         self.pre_filter(args)
         if not self.has("score") or not len(rows) or not wants_score(self.record, args, NodeView(table, rows)):

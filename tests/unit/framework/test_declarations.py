@@ -114,7 +114,7 @@ def test_each_optional_field_is_a_documented_declaration():
     body = ast.parse(inspect.getsource(PluginRecord)).body[0].body
     documented = {a.target.id for a, b in pairwise(body) if isinstance(a, ast.AnnAssign) and isinstance(b, ast.Expr)}
     optional = {name for name, default in DEFAULTS.items() if default is not dataclasses.MISSING}
-    assert optional - {"ignored", "overridden"} == set(DECLARATIONS) <= documented
+    assert optional - {"ignored", "overridden", "scale"} == set(DECLARATIONS) <= documented
 
 
 def test_each_declaration_is_used():

@@ -282,7 +282,7 @@ def check(remembering: Framework, fresh: Framework, pod: PodView, table: NodeTab
     assert record(decision) == record(plain.schedule(pod, top=n))
     told = explain(Framework(remembering.profile, table, seed=3), pod)
     assert decision.feasible == int(told.feasible.sum())
-    totals = {told.nodes[row]: int(t) for row, t in zip(np.flatnonzero(told.feasible), told.totals, strict=True)}
+    totals = {told.nodes[row]: t for row, t in zip(np.flatnonzero(told.feasible), told.totals, strict=True)}
     assert {c.node: c.total for c in decision.top} == totals
     if told.pre_filter.status is None:
         counted = {(r.plugin, r.reason, r.resolvable): r.nodes for r in decision.rejections}

@@ -32,24 +32,26 @@ def normalized(*scores, **options) -> list[int]:
 HALF = DefaultNormalizer()
 REVERSED = DefaultNormalizer(reverse=True)
 STRETCH = MinMaxNormalizer()
+OTHER = scoring(by_name(0, 0, 0), name="Other")
+"""Beside it, a score has to be within 0..100."""
 
 NORMALISED = [
     ("scores in range stay as they are", (0, 50, 100), {}, [0, 50, 100]),
-    ("floats are truncated toward zero", (0.9, 50.999, 99.9999), {}, [0, 50, 99]),
+    ("fractions stay", (0.9, 50.999, 99.9999), {}, [0.9, 50.999, 99.9999]),
     ("the default scales by the maximum", (1, 2, 4), {"normalizer": HALF}, [25, 50, 100]),
-    ("truncating as Go does", (1, 2, 3), {"normalizer": HALF}, [33, 66, 100]),
-    ("and may be reversed", (1, 2, 3), {"normalizer": REVERSED}, [67, 34, 0]),
+    ("integers are divided exactly", (1, 2, 3), {"normalizer": HALF}, [100 / 3, 200 / 3, 100]),
+    ("and may be reversed", (1, 2, 3), {"normalizer": REVERSED}, [200 / 3, 100 / 3, 0]),
     ("nothing but zeros stays zero", (0, 0, 0), {"normalizer": HALF}, [0, 0, 0]),
     ("or is the best there is when reversed", (0, 0, 0), {"normalizer": REVERSED}, [100, 100, 100]),
     ("floats are not truncated before they are scaled", (0.25, 0.5, 2.5), {"normalizer": HALF}, [10, 20, 100]),
     ("a maximum below one is a maximum", (0.1, 0.2, 0.4), {"normalizer": HALF}, [25, 50, 100]),
     ("stretching goes from 0 to 100", (-5, 0, 5), {"normalizer": STRETCH}, [0, 50, 100]),
     ("equal scores say nothing", (7, 7, 7), {"normalizer": STRETCH}, [0, 0, 0]),
-    ("stretching truncates integers", (0, 1, 3), {"normalizer": STRETCH}, [0, 33, 100]),
-    ("and floats afterwards", (0.0, 0.1, 0.3), {"normalizer": STRETCH}, [0, 33, 100]),
+    ("stretching integers", (0, 1, 3), {"normalizer": STRETCH}, [0, 100 / 3, 100]),
+    ("and floats", (0.0, 0.1, 0.3), {"normalizer": STRETCH}, [0, 100 / 3, 100]),
     ("a method of its own sees all feasible scores",
      (3, 1, 2), {"normalize": lambda s: 100 * s // s.sum()}, [50, 16, 33]),
-    ("which may be floats", (3, 1, 2), {"normalize": lambda s: 100 * s / s.sum()}, [50, 16, 33]),
+    ("which may be floats", (3, 1, 2), {"normalize": lambda s: 100 * s / s.sum()}, [50, 50 / 3, 100 / 3]),
     ("small integer types are fine", (np.int8(1), np.int8(2), np.int8(100)), {"normalizer": HALF}, [1, 2, 100]),
 ]  # fmt: skip
 
@@ -57,7 +59,7 @@ NORMALISED = [
 @pytest.mark.parametrize("local", [True, False], ids=["local", "asked every time"])
 @pytest.mark.parametrize(("sentence", "raw", "options", "wanted"), NORMALISED, ids=[r[0] for r in NORMALISED])
 def test_normalisation(sentence: str, raw: tuple, options: dict, wanted: list[int], local: bool) -> None:
-    assert normalized(*raw, local=local, **options) == wanted
+    assert normalized(*raw, local=local, **options) == pytest.approx(wanted, rel=1e-12)
 
 
 @pytest.mark.parametrize("local", [True, False], ids=["local", "asked every time"])
@@ -138,7 +140,7 @@ OUT_OF_RANGE = [
     ("NaN under the default", (1.0, float("nan"), 3), {"normalizer": HALF}, "score of node b is nan after"),
     ("infinity under the default", (1.0, float("inf"), 3), {"normalizer": HALF}, "score of node b is nan after"),
     ("NaN when stretched", (1.0, float("nan"), 3), {"normalizer": STRETCH}, "score of node b is nan after"),
-    ("a negative under the default", (1, -2, 3), {"normalizer": HALF}, "score of node b is -67 after"),
+    ("a negative under the default", (1, -2, 3), {"normalizer": HALF}, "score of node b is -66.66\\d+ after"),
     ("what a method of its own made", (1, 2, 3), {"normalize": lambda s: s + 99}, "score of node b is 101 after"),
 ]
 
@@ -149,7 +151,7 @@ def test_out_of_range_names_plugin_node_and_value(
     sentence: str, raw: tuple, options: dict, message: str, local: bool
 ) -> None:
     with pytest.raises(PluginError, match=f"plugin S: {message}"):
-        totals(scoring(by_name(*raw), local=local, **options))
+        totals(scoring(by_name(*raw), local=local, **options), OTHER)
 
 
 def test_a_bad_row_is_reported_when_it_becomes_feasible_and_not_before() -> None:
@@ -160,6 +162,7 @@ def test_a_bad_row_is_reported_when_it_becomes_feasible_and_not_before() -> None
         table,
         filtering(lambda pod, nodes: nodes.requested("pods") == 0),
         scoring(by_name(1, 2, 300)),
+        OTHER,
     )
     same = pod()
     assert fw.schedule(same).node == "b"
@@ -170,10 +173,10 @@ def test_a_bad_row_is_reported_when_it_becomes_feasible_and_not_before() -> None
     assert fw.schedule(same).node == "b"
 
 
-def test_weights_multiply_after_truncation() -> None:
+def test_weights_multiply_fractions_too() -> None:
     first = scoring(by_name(1.9, 0, 0), name="S1")
     second = scoring(by_name(0, 1, 0), name="S2", local=False)
-    assert totals(first, second, weights={"S1": 10, "S2": 25}) == {"a": 10, "b": 25, "c": 0}
+    assert totals(first, second, weights={"S1": 10, "S2": 25}) == pytest.approx({"a": 19, "b": 25, "c": 0})
 
 
 def test_candidates_carry_each_plugins_weighted_score() -> None:

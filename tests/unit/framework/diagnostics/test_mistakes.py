@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-
 import numpy as np
 import pandas as pd
 import pytest
@@ -12,7 +10,7 @@ from ksched.errors import InputError, PluginError
 from ksched.framework.configure.registry import find as find_plugin
 from ksched.framework.configure.registry import of_class, registered
 from ksched.framework.decide.invoke import raw_scores
-from ksched.framework.diagnostics.mistakes import check_methods, meant_methods, misspelt
+from ksched.framework.diagnostics.mistakes import check_methods, declaration_warnings, meant_methods
 from ksched.framework.plugin_record import read_plugin
 from tests.unit.messages import Mentions
 
@@ -25,16 +23,6 @@ class Filters:
     name = "P"
 
     def filter(self, cycle, pod, nodes):
-        return None
-
-
-class Camel(Filters):
-    def preFilter(self, cycle, pod):
-        return None
-
-
-class Plural(Filters):
-    def scores(self, cycle, pod, nodes):
         return None
 
 
@@ -65,23 +53,11 @@ class Swapped(Filters):
         return None
 
 
-@pytest.mark.parametrize(
-    ("cls", "said"),
-    [
-        (
-            Camel,
-            r"preFilter \(test_mistakes.py:\d+\) is never .* did you mean pre_filter\? Write def pre_filter",
-        ),
-        (Plural, r"scores .* did you mean score\? Write def score\(self, cycle, pod, nodes\)"),
-        (British, r"normaliser is never used; did you mean normalizer\? Write normalizer = \.\.\."),
-        (Flag, "did you mean node_local"),
-        (LowerArgs, "did you mean Args"),
-    ],
-)
-def test_a_name_near_one_of_the_contract_is_doubted(cls: type, said: str) -> None:
-    (found,) = misspelt(cls)
-    assert re.search(said, found)
-    assert of_class(cls).name == "P", "older versions took such a plugin"
+@pytest.mark.parametrize(("cls", "meant"), [(British, "normalizer"), (Flag, "node_local"), (LowerArgs, "Args")])
+def test_a_name_near_that_of_a_declaration_gets_a_warning(cls: type, meant: str) -> None:
+    (warning,) = declaration_warnings(cls)
+    assert f"did you mean {meant}? Write {meant} = ..." in warning
+    assert of_class(cls).name == "P"
 
 
 @pytest.mark.parametrize(
@@ -120,14 +96,14 @@ class Helpers(Filters):
 
 @pytest.mark.parametrize("cls", [Filters, Helpers])
 def test_what_a_class_uses_itself_is_its_own_business(cls: type) -> None:
-    assert not [*misspelt(cls)]
+    assert not [*declaration_warnings(cls)]
     assert of_class(cls).name == "P"
 
 
 @pytest.mark.parametrize("name", registered())
 def test_shipped_plugins_have_no_such_mistake(name: str) -> None:
     check_methods(find_plugin(name).cls, name)
-    assert not [*misspelt(find_plugin(name).cls)]
+    assert not [*declaration_warnings(find_plugin(name).cls)]
 
 
 def test_a_class_without_extension_points_is_told_which_method_was_to_be_one() -> None:

@@ -50,10 +50,10 @@ def test_scores_are_raw_normalised_and_weighted_and_add_up() -> None:
     assert told.feasible.tolist() == [True, False, False, True]
     rows, floats = told.scores
     assert (rows.plugin, rows.weight, rows.raw.tolist(), rows.normalized.tolist()) == ("Rows", 2, [1, 4], [25, 100])
-    assert (floats.raw.tolist(), floats.normalized.tolist()) == ([0.0, 4.5], [0, 4])
-    assert told.totals.tolist() == [50, 204]
-    assert (told.decision.node, told.decision.score) == ("d", 204)
-    assert {c.node: c.total for c in told.decision.top} == {"a": 50, "d": 204}
+    assert (floats.raw.tolist(), floats.normalized.tolist()) == ([0.0, 4.5], [0, 4.5])
+    assert told.totals.tolist() == [50, 204.5]
+    assert (told.decision.node, told.decision.score) == ("d", 204.5)
+    assert {c.node: c.total for c in told.decision.top} == {"a": 50, "d": 204.5}
 
 
 CASES = [

@@ -12,7 +12,7 @@ import pytest
 from pydantic import BaseModel, ConfigDict
 
 from ksched.errors import InputError
-from ksched.framework import MinMaxNormalizer, Status
+from ksched.framework import DefaultNormalizer, MinMaxNormalizer, Status
 from ksched.testing import PluginContractError, check_plugin, plugin_checks
 from ksched.testing.contract import probe as watchdog
 from ksched.testing.contract.check import plugin_warnings, printing
@@ -226,6 +226,8 @@ class Bytes(Scores):
 
 
 class Negative(Scores):
+    normalizer = DefaultNormalizer()
+
     def score(self, cycle, pod, nodes):
         return np.full(len(nodes), -1)
 
@@ -394,7 +396,6 @@ CHEATS: list[tuple[type, str, str]] = [
     (SaysYes, "answers", "filter returned bool"),
     (NotANumber, "in_range", "is nan"),
     (Infinite, "in_range", "is inf"),
-    (Bytes, "in_range", "expected a finite number from 0 to 100"),
     (Negative, "in_range", "is -1"),
     (NeedsANode, "zero_nodes", "raised ValueError"),
     (CountsCalls, "same_twice", "twice in a row"),
@@ -593,10 +594,9 @@ class ZeroOrOne(Scores):
 
 
 @pytest.mark.slow
-def test_scores_from_0_to_1_are_told_apart_from_yes_and_no() -> None:
-    with pytest.raises(PluginContractError, match=r"scores go from 0 to 1 .* multiply by 100"):
-        check_plugin(Fractions)
-    check_plugin(ZeroOrOne)
+@pytest.mark.parametrize("plugin", [Bytes, Fractions, ZeroOrOne])
+def test_a_score_may_have_any_range(plugin: type) -> None:
+    check_plugin(plugin)
 
 
 class NeverEnds(Scores):
