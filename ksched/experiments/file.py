@@ -26,9 +26,9 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, Literal, NamedTuple, TypeVar
+from typing import Annotated, Any, Literal, NamedTuple, TypeVar
 
-from pydantic import BaseModel, ConfigDict, Field, create_model
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, create_model
 
 from ksched.common import limits
 from ksched.common.accounting.names import RULES
@@ -47,6 +47,7 @@ from ksched.common.options import Options
 from ksched.common.power import EnergyOptions
 from ksched.common.result_directory.axes import check_axis, check_value, first_as_baseline
 from ksched.common.result_directory.layout import EXPORTS, RUN_COLUMNS, ResultDirectory
+from ksched.common.slowdown_bound import parse_bound_s
 from ksched.errors import InputError, nearest
 from ksched.experiments.limit_keys import Bounds, Tolerances
 from ksched.experiments.table_replicates import listed_tables, shared_name
@@ -158,12 +159,23 @@ def with_feature_keys(model: type[_Model]) -> type[_Model]:
     return create_model(model.__name__, __base__=model, __doc__=model.__doc__, __module__=model.__module__, **fields)
 
 
+def _checked_bound(written: object) -> object:
+    parse_bound_s(written)
+    return written
+
+
+SlowdownBound = Annotated[str, BeforeValidator(_checked_bound)]
+
+
 class OnlyFor(Options):
     """Keys for some runs of an experiment. A value that the run's own fragments give comes first."""
 
     where: dict[str, str] = Field(description="axis -> value; `table file` selects one of several job tables")
     trace: dict[str, Any] = Field({}, description="keys of the trace")
     cluster: dict[str, Any] = Field({}, description="cluster options")
+    slowdown_bound: SlowdownBound | None = Field(
+        None, description="selected by axes only; the top-level key comes first"
+    )
 
 
 @with_feature_keys
@@ -197,6 +209,11 @@ class ExperimentKeys(Options):
     )
     limits: Bounds | None = Field(
         None, description="metric -> the worst value with which a policy may win, or `baseline` for the baseline's"
+    )
+    slowdown_bound: SlowdownBound | None = Field(
+        None,
+        description="the least run time by which slowdown divides, such as `100ms`; default: `10s`, or "
+        "[less for short jobs](rules/defaults.md#the-choices). Changing it repeats no run",
     )
     prices: Prices = Field(
         {}, description="a price table, or the hourly price of a node by instance type or pool: `{general: 0.38}`"

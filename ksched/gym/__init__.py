@@ -46,6 +46,7 @@ def make(
     signals: Any = None,
     limits: Mapping[str, Any] | None = None,
     risk_limits: Mapping[str, Any] | None = None,
+    slowdown_bound: str | None = None,
 ) -> SchedulingEnv | JobSchedulingEnv:
     """Create a Gymnasium environment in which each episode is one run.
 
@@ -71,6 +72,7 @@ def make(
         signals: For a workload, as in :func:`ksched.evaluate`.
         limits: For a workload, the worst acceptable value of some metrics. An episode that breaks a limit is penalized.
         risk_limits: For a workload, how much worse than under ``policy`` alone some metrics may be.
+        slowdown_bound: For a workload, the least run time by which slowdown divides, such as "100ms".
 
     Returns:
         A :class:`SchedulingEnv` for nodes, or a :class:`JobSchedulingEnv` for jobs.
@@ -103,6 +105,7 @@ def make(
         own["action"] = action
     keys = {"nodes": nodes, "policy": policy, "reward": reward, "replay": replay, "cluster": cluster, "data": data}
     keys |= {"defaults": defaults, "signals": signals, "limits": limits, "risk_limits": risk_limits}
+    keys |= {"slowdown_bound": slowdown_bound}
     env: Any = _gymnasium.make(ID if action == "node" else JOB_ID, source=source, only=tuple(only), **keys, **own)
     return env  # type: ignore[no-any-return]
 

@@ -145,12 +145,13 @@ class SchedulingEnv(EpisodeEnv[_NodeRun]):
         signals: Any = None,
         limits: Mapping[str, Any] | None = None,
         risk_limits: Mapping[str, Any] | None = None,
+        slowdown_bound: str | None = None,
     ) -> None:
         self._extras = parse_extras(extra_observations)
         if candidates is not None and candidates < 1:
             raise InputError(f"candidates={candidates}: must be at least 1", where=CALLER)
         keys = {"replay": replay, "cluster": cluster, "defaults": defaults, "signals": signals}
-        keys |= {"limits": limits, "risk_limits": risk_limits}
+        keys |= {"limits": limits, "risk_limits": risk_limits, "slowdown_bound": slowdown_bound}
         episodes = Episodes(
             source,
             keys,

@@ -154,6 +154,7 @@ class JobSchedulingEnv(EpisodeEnv[_JobRun]):
         signals: Any = None,
         limits: Mapping[str, Any] | None = None,
         risk_limits: Mapping[str, Any] | None = None,
+        slowdown_bound: str | None = None,
     ) -> None:
         if action not in _AGENTS:
             raise InputError(f'action={action!r}: expected "job" or "job-node"', where=CALLER)
@@ -161,7 +162,7 @@ class JobSchedulingEnv(EpisodeEnv[_JobRun]):
         if not (isinstance(window, int) and 1 <= window <= _MAX_WINDOW):
             raise InputError(f"window={window!r}: expected a number of jobs from 1 to {_MAX_WINDOW}", where=CALLER)
         keys = {"replay": replay, "cluster": cluster, "defaults": defaults, "signals": signals}
-        keys |= {"limits": limits, "risk_limits": risk_limits}
+        keys |= {"limits": limits, "risk_limits": risk_limits, "slowdown_bound": slowdown_bound}
         episodes = Episodes(
             source,
             keys,

@@ -22,7 +22,7 @@ from ksched.report.analysis.rules import Conflict
 from ksched.report.analysis.unmeasured import Overall, charge, over_all_jobs
 from ksched.report.analysis.work import work_of
 from ksched.report.data.counting import measured_alike, state_periods, time_within
-from ksched.report.data.results import InMemoryRun, RunTables
+from ksched.report.data.results import SEED_AXIS, InMemoryRun, RunTables
 from ksched.report.metrics.needs import TIMED
 from ksched.report.metrics.registry import (
     Metric,
@@ -82,7 +82,9 @@ class Reference:
 
     def measured(self, output: RunOutput) -> RunTables:
         """Return the tables of this run, or of the agent's."""
-        run = InMemoryRun.of(self.spec, output, axes={})  # without a seed, it has all windows of its replay
+        # Without a seed, it has all windows of its replay.
+        axes = {axis: value for axis, value in self.spec.axes.items() if axis != SEED_AXIS}
+        run = InMemoryRun.of(self.spec, output, axes)
         return RunTables(measured_alike([replace(run, experiment=self.experiment)])[0])
 
 

@@ -6,12 +6,15 @@ from collections.abc import Iterable, Mapping
 from functools import cache, cached_property
 from typing import Any
 
+import numpy as np
+
 from ksched.common.documents import validated
 from ksched.errors import InputError
 from ksched.experiments.expand import Fragment
 from ksched.experiments.file import Experiment
 from ksched.experiments.workloads import TraceFragment, Workloads, study_traits
 from ksched.runs.policies import ClusterTraits
+from ksched.tables.arrays import Int64Array
 from ksched.traces.analysis.load import capacities, requests
 from ksched.traces.edit.prices import priced
 from ksched.traces.edit.rollouts import has_rollouts
@@ -20,7 +23,7 @@ from ksched.traces.named.named_workloads import is_named_workload
 from ksched.traces.replaying.submission_order import lacks_arrival_times
 from ksched.traces.replicates import own_cells, suggest_replicates
 from ksched.traces.times import services
-from ksched.traces.trace import Trace, valid, workload_rows
+from ksched.traces.trace import Trace, column, valid, workload_rows
 
 
 class GivenTrace:
@@ -77,6 +80,13 @@ class GivenTrace:
         has_limit = valid(self.trace.workloads, "requested_runtime_us")
         is_job = has_limit | ~services(self.trace)
         return float(has_limit.sum() / max(is_job.sum(), 1))
+
+    def run_times_us(self) -> Int64Array:
+        """Return the run time of each job that has one: that of its longest pod."""
+        has_run_time = valid(self.trace.pods, "run_us")
+        longest = np.zeros(len(self.trace.workloads), dtype=np.int64)
+        np.maximum.at(longest, workload_rows(self.trace)[has_run_time], column(self.trace.pods, "run_us")[has_run_time])
+        return longest[(longest > 0) & ~services(self.trace)]
 
     @property
     def is_recorded_batch(self) -> bool:

@@ -60,6 +60,7 @@ from ksched.report.analysis.variants import PairedTest, corrected_p, variant_set
 from ksched.report.analysis.work import Work
 from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
 from ksched.report.data.windows import ALL_WINDOWS
+from ksched.report.metrics.fairness import with_slowdown_bound
 from ksched.report.metrics.outcomes import since_release
 from ksched.report.metrics.registry import Function, JobMeans, Metric, part_value
 from ksched.report.page.numbers import Change, change, has_typical, shown_change
@@ -414,6 +415,7 @@ def _compare(results: Results, baseline: str | Mapping[str, str] | None, named: 
     limits = limits_of(results, everything)
     collected = collect(grid, everything, limits)
     known = {name: metric for name, metric in everything.items() if name not in collected.failures}
+    known = {name: with_slowdown_bound(metric, results.finished) for name, metric in known.items()}
     if any(features.holder(run.facts) for run in results.finished):
         known = {name: since_release(metric) for name, metric in known.items()}
     known = _with_periods_for_job_means(known, collected)

@@ -20,10 +20,11 @@ from ksched.common.result_directory.consent import code_named_by, may_run
 from ksched.common.result_directory.moved_files import moved_file
 from ksched.errors import InputError, nearest
 from ksched.question import Question, TraceTraits, choose_question, workload_of
-from ksched.report.analysis.limits import BOUNDS, TOLERANCES, Limits, limit_table
+from ksched.report.analysis.limits import BOUNDS, TOLERANCES, Limit, Limits, limit_table
 from ksched.report.analysis.stored_question import earlier_metrics
 from ksched.report.data.opening import chosen_keys
 from ksched.report.data.results import Results, Run, RunTables
+from ksched.report.metrics.fairness import with_slowdown_bound
 from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric, is_shipped
 
 Key = tuple[str, str]
@@ -133,7 +134,11 @@ def limits_of(results: Results, known: Mapping[str, Metric]) -> Limits:
         metric, _, part = name.partition(".")
         return metrics[metric], part
 
-    return limit_table(results.experiment, known, resolve)
+    def labelled(rows: tuple[Limit, ...]) -> tuple[Limit, ...]:
+        return tuple(row._replace(metric=with_slowdown_bound(row.metric, results.finished)) for row in rows)
+
+    limits = limit_table(results.experiment, known, resolve)
+    return limits._replace(rows=labelled(limits.rows), stated=labelled(limits.stated))
 
 
 def _unavailable(run: RunTables) -> float:

@@ -16,7 +16,7 @@ import numpy as np
 
 from ksched.common.accounting import states
 from ksched.report.data.column_arrays import columns_of
-from ksched.report.data.job_classes import LEAST_RUN_S, Floats, fastest_seconds
+from ksched.report.data.job_classes import Floats, bounded_slowdown, fastest_seconds
 from ksched.report.data.results import RunTables
 from ksched.report.data.windows import has_horizon, whole_replay
 from ksched.report.metrics.outcomes import TAILS
@@ -97,7 +97,7 @@ def _times(metric: Metric, run: RunTables) -> tuple[int, Floats]:
     least = np.fmax(waited + np.nan_to_num(needed), np.where(is_cut_off, age, 0.0))
     times, is_batch = np.where(completed, age, least), ~np.isnan(needed)
     if metric.name.startswith("slowdown"):
-        return int((completed & is_batch).sum()), np.maximum(times / np.maximum(needed, LEAST_RUN_S), 1.0)[is_batch]
+        return int((completed & is_batch).sum()), bounded_slowdown(run, times, needed)[is_batch]
     # A service's wait can be added to a sum of JCTs, but has no rank among them.
     return int(completed.sum()), times if metric.name.endswith("_mean") else times[completed | is_batch]
 

@@ -13,6 +13,7 @@ import pyarrow.compute as pc
 
 from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Bools, ints
+from ksched.common.slowdown_bound import bound_of
 from ksched.report.data.column_arrays import Arrays, columns_of, optional_columns, select_rows
 
 if TYPE_CHECKING:
@@ -26,8 +27,6 @@ SMALL_GPUS = 8
 SMALL_CORES = 8
 SHORT_S = 3600
 """Usual limits of the literature on backfilling (Srinivasan et al., 2002): up to 8 processors, up to an hour."""
-LEAST_RUN_S = 10
-"""Lower bound on the run time in the bounded slowdown (Feitelson)."""
 
 OWNERS = ("user", "tenant", "queue")
 """The kinds of job owner."""
@@ -73,6 +72,12 @@ def fastest_seconds(run: RunTables, table: Literal["replicas", "job_records"]) -
     return np.where(jobs.is_known("nominal_s"), needed, np.nan)
 
 
+def bounded_slowdown(run: RunTables, completion_s: Floats, run_s: Floats) -> Floats:
+    """Divide completion times by run times, which count as no less than the experiment's bound."""
+    bound_s = bound_of(run.run.experiment, run.run.axes)
+    return np.maximum(completion_s / np.maximum(run_s, bound_s), 1.0)
+
+
 def job_numbers(run: RunTables) -> Arrays:
     """Compute the columns of :attr:`RunTables.jobs` that follow from the table ``jobs`` alone."""
     jobs = columns_of(run, "job_records")
@@ -87,7 +92,7 @@ def job_numbers(run: RunTables) -> Arrays:
         "ended": np.where(jobs.is_in("state", [states.COMPLETED]), jobs.seconds("t_end_us"), np.nan),
         "cores": cores,
         "gpus": gpus,
-        "slowdown": np.maximum(jobs.floats("jct_s") / np.maximum(fastest, LEAST_RUN_S), 1.0),
+        "slowdown": bounded_slowdown(run, jobs.floats("jct_s"), fastest),
         "GPU": gpus > 0,
         "CPU": gpus <= 0,
         "small": small,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import cast
 
@@ -12,10 +12,10 @@ import numpy.typing as npt
 import pandas as pd
 
 from ksched.common.accounting import states
+from ksched.common.slowdown_bound import USUAL_BOUND_S, bound_of, bound_text
 from ksched.report.data.column_arrays import columns_of, optional_columns, select_rows
 from ksched.report.data.job_classes import (
     CLASSES,
-    LEAST_RUN_S,
     OWNERS,
     Floats,
     Rows,
@@ -27,9 +27,9 @@ from ksched.report.data.job_classes import (
 )
 from ksched.report.data.occupancy import REQUEST, integral, mean_capacity
 from ksched.report.data.owners import OTHERS, listed_owners
-from ksched.report.data.results import RunTables, once_a_run
+from ksched.report.data.results import Run, RunTables, once_a_run
 from ksched.report.metrics.needs import TIMED, Content, Need, owner_need
-from ksched.report.metrics.registry import REDUCED, Metric, metric
+from ksched.report.metrics.registry import REDUCED, Metric, has_shipped_code, metric
 
 
 @once_a_run
@@ -113,7 +113,7 @@ _VALUES = {
     ),
     "slowdown": (
         "Slowdown", "x", "slowdown",
-        f"bounded slowdown of finished jobs: completion time over nominal run time (at least {LEAST_RUN_S} s), "
+        "bounded slowdown of finished jobs: completion time over nominal run time (at least `slowdown_bound`), "
         "which is that on the job's fastest node if the trace has speeds; "
         "compared on jobs that finished under both policies",
     ),
@@ -161,6 +161,17 @@ def _metric(quantity: str, statistic: str, by: str = "") -> Metric:
     if declared.name == "slowdown_mean":
         return replace(declared, topic="waits", tested_by="periods")
     return declared
+
+
+def with_slowdown_bound(declared: Metric, runs: Iterable[Run]) -> Metric:
+    """Name the bound of some runs with a metric of slowdown. Any other metric stays as it is."""
+    if not (declared.name.startswith("slowdown_") and has_shipped_code(declared)):
+        return declared
+    bounds_s = sorted({bound_of(run.experiment, run.axes) for run in runs}) or [USUAL_BOUND_S]
+    bounds = " or ".join(map(bound_text, bounds_s))
+    subject, _, statistic = declared.title.partition(", ")
+    term = f"{declared.noun('{part}' if declared.parts != () else '')} with a {bounds} bound"
+    return replace(declared, title=f"{subject} ({bounds} bound), {statistic}", term=term)
 
 
 def _needs_of_groups(by: str) -> tuple[Need, ...]:

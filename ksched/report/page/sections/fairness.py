@@ -23,7 +23,7 @@ def classes_section(comparison: Comparison, workload: str) -> Section:
     """Compare waiting times by job class."""
     heads = {name: f"{name} jobs" for name in CLASSES}
     limits = f"Small: {CLASSES['small'].removesuffix(', over all pods of the job')}. Short: {CLASSES['short']}."
-    slowdown = "Mean slowdown (JCT over run time on the fastest node)"
+    slowdown = comparison.metrics[SLOWDOWN].heading() if SLOWDOWN in comparison.metrics else ""
     return Section(
         "Results by job class",
         sentences=losers(comparison, workload),
