@@ -76,7 +76,7 @@ ISCSIPersistentVolumeSource iqn
 ISCSIVolumeSource iqn
 ImageVolumeSource reference
 JobCondition reason status type
-JobSpec completionMode podReplacementPolicy
+JobSpec completionMode managedBy podReplacementPolicy
 JobStatus completedIndexes failedIndexes
 LabelSelector matchLabels
 LabelSelectorRequirement key operator values

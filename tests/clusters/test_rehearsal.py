@@ -45,7 +45,7 @@ def test_a_replacement_needs_the_capacity_of_its_template(tmp_path, kind):
     ],
 )
 def test_the_job_controller_alone_keeps_a_job_from_failing(tmp_path, monkeypatch, fields, needed):
-    monkeypatch.setattr(replacements, "fatal_evictions", lambda job, pods: ())
+    monkeypatch.setattr(replacements, "objections", lambda *args: ())
     answer = drained(cluster("Job", TASK, TASK, **fields), tmp_path)
     assert answer.value == needed
     assert all("Job shop/db would" in reason.text for reason in answer.reasons.values())
@@ -56,7 +56,7 @@ def test_a_released_rule_is_not_enforced_by_the_model(tmp_path):
 
 
 def test_an_ordered_stateful_set_waits_for_a_pending_pod(tmp_path, monkeypatch):
-    monkeypatch.setattr(replacements.Replacements, "_check_order", lambda *args: None)
+    monkeypatch.setattr(replacements, "objections", lambda *args: ())
     dump = Dump()
     dump.pool("apps", 3)
     dump.controller("StatefulSet", "db", [None, "apps-1"], spec(), spec())

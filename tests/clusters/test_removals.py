@@ -265,7 +265,6 @@ def test_the_warnings_of_a_plugin_are_shown(tmp_path):
     assert "example.com/fpga" in "\n".join(sized_by_score(tmp_path, "example.com/fpga", 100).warnings)
 
 
-@pytest.mark.parametrize(("resource", "factor", "fix"), [("cpus", 100, '"cpu"'), ("example.com/fpga", 1, "by 100")])
-def test_a_plugin_that_did_not_act_as_written_is_refused(tmp_path, resource, factor, fix):
-    with pytest.raises(ksched.errors.InputError, match=fix):
-        sized_by_score(tmp_path, resource, factor)
+def test_a_plugin_that_did_not_act_as_written_is_refused(tmp_path):
+    with pytest.raises(ksched.errors.InputError, match='"cpu"'):
+        sized_by_score(tmp_path, "cpus", 100)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter, defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
 from ksched.cluster.apiserver.admission.recorded import RecordedAdmission
@@ -13,9 +13,9 @@ from ksched.cluster.controllers.apps.revisions import REVISION_LABEL
 from ksched.cluster.controllers.common.pods import controller_reference, pod_from_template
 from ksched.features.freed_nodes.reasons import JOB_FAILURE, NO_REPLACEMENT, UNMODELLED, Reason
 from ksched.objects import Job, Pod, PodSpec, Quantity, StatefulSet, pod_requests
-from ksched.objects.job_failures import fatal_evictions
+from ksched.objects.objections import Consequence, Objection, objections, template_objections
 from ksched.objects.protection import is_replicated
-from ksched.objects.wellknown import DEFAULT_SCHEDULER, TEMPLATE_HASH_LABEL
+from ksched.objects.wellknown import TEMPLATE_HASH_LABEL
 from ksched.traces.kubernetes.allowed_fields import INDEX_FAILURES
 from ksched.traces.kubernetes.controllers import deployment_name, recorded_controllers
 from ksched.traces.kubernetes.daemon_sets import only_on
@@ -26,6 +26,12 @@ from ksched.traces.kubernetes.reduction import SCHEDULER, Json, has_restricting_
 from ksched.traces.replaying.replay import snapshot_pods
 from ksched.traces.trace import Trace, per_trace
 
+_RULES = {
+    Consequence.NOT_REPLACED: NO_REPLACEMENT,
+    Consequence.JOB_FAILS: JOB_FAILURE,
+    Consequence.NOT_SCHEDULED: UNMODELLED,
+}
+"""The rule for each objection that a drain honours. A changed replacement is predicted here, and a late one awaited."""
 _AMOUNTS = ("requests", "limits", "overhead")
 _IDENTITIES = {
     "containers": ("name",),
@@ -83,16 +89,14 @@ class Replacements:
         self._admitted: dict[tuple[object, ...], _Admitted] = {}
         groups = _members_by_owner(trace)
         self._revisions = Counter((key[1], deployment_name(members[0].pod)) for key, members in groups.items())
+        self._dumped_kinds = {obj.KIND for obj in objects}
         for key, members in groups.items():
+            self._check_controller(key, members)
             controller = self._controllers.get(key) or self._settled_deployment(members[0].pod)
-            if controller is None or controller.spec.template is None or not controller.spec.template.spec.containers:
+            if controller is None or not _has_template(controller):
                 self.assumed.update(member.pod.key for member in members if member.node)
-                continue
-            self._replace_all(controller, members)
-            if isinstance(controller, Job):
-                self._check_job(controller, members)
-            elif isinstance(controller, StatefulSet):
-                self._check_order(controller, members)
+            else:
+                self._replace_all(controller, members)
         self._check_quotas([member for members in groups.values() for member in members])
 
     def _settled_deployment(self, pod: Pod) -> Any:
@@ -123,9 +127,7 @@ class Replacements:
             self.assumed.add(pod.key)
             return
         if node := created.spec.node_name:
-            cause = f"whose template has the nodeName {node}"
-            self._keep(member, NO_REPLACEMENT, cause)
-            self._keep(member._replace(node=node), NO_REPLACEMENT, cause)
+            self._keep(member._replace(node=node), NO_REPLACEMENT, f"whose template has the nodeName {node}")
         admitted = self._admit(controller, member, created)
         self._priority_classes[pod.key] = admitted.priority_class
         if admitted.unknown:
@@ -138,7 +140,7 @@ class Replacements:
 
     def _admit(self, controller: Any, member: _Member, created: Pod) -> _Admitted:
         """Admit a replacement, once for equal ones, so that they share their spec."""
-        key = id(controller), id(member.pod.spec), member.recorded.get(SCHEDULER), *created.metadata.labels.items()
+        key = id(controller), id(member.pod.spec), *created.metadata.labels.items()
         if key not in self._admitted:
             pod, refusal = self._admission.admit(created)
             if refusal is not None:
@@ -149,22 +151,24 @@ class Replacements:
             self._admitted[key] = _Admitted(spec, pod.spec.priority_class_name, unknown)
         return self._admitted[key]
 
-    def _check_job(self, job: Job, members: list[_Member]) -> None:
+    def _check_controller(self, key: tuple[str | None, ...], members: list[_Member]) -> None:
+        """Keep the running pods that their controller might not replace."""
+        kind, namespace, name = key
+        pods = {member.pod.key: _as_in_cluster(member) for member in members}
         running = {member.pod.key: member for member in members if member.node}
         # In the order of their nodes, so that the pods that have to stay keep few of them.
-        ordered = sorted(running.values(), key=lambda member: str(member.node))
-        for pod, cause in fatal_evictions(job, list(map(_with_index_failures, ordered))):
-            self._keep(running[pod.key], JOB_FAILURE, f"after whose eviction Job {job.key} {cause}")
-
-    def _check_order(self, stateful_set: StatefulSet, members: list[_Member]) -> None:
-        """Keep the pods that an ordered StatefulSet would not create again, since an earlier one is not ready."""
-        unready = [member.pod for member in members if "unready" in member.recorded]
-        if not unready or stateful_set.spec.pod_management_policy == "Parallel":
-            return
-        first = min(unready, key=stateful_pods.ordinal)
-        for member in members:
-            if stateful_pods.ordinal(member.pod) > stateful_pods.ordinal(first):
-                self._keep(member, NO_REPLACEMENT, f"which is not replaced until {first.name} is ready")
+        evicted = [pods[pod_key] for pod_key in sorted(running, key=lambda pod_key: str(running[pod_key].node))]
+        controller = self._controllers.get(key)
+        found: Iterable[Objection] = ()
+        if controller is None and kind not in self._dumped_kinds:  # it was not exported, so it may well exist
+            deployment = self._settled_deployment(members[0].pod)
+            if deployment is not None and _has_template(deployment):
+                found = template_objections(deployment.spec.template.spec, evicted)
+        elif controller is None or _has_template(controller):
+            found = objections(controller, list(pods.values()), evicted)
+        for pod, consequence, cause in found:
+            if consequence in _RULES:
+                self._keep(running[pod.key], _RULES[consequence], f"whose {kind} {namespace}/{name} {cause}")
 
     def _check_quotas(self, members: list[_Member]) -> None:
         by_namespace: defaultdict[str, dict[str, _Member]] = defaultdict(dict)
@@ -200,10 +204,19 @@ def _members_by_owner(trace: Trace) -> dict[tuple[str | None, ...], list[_Member
     return groups
 
 
-def _with_index_failures(member: _Member) -> Pod:
-    metadata = member.pod.metadata
-    annotations = metadata.annotations | {INDEX_FAILURES: member.recorded.get("indexFailures", "0")}
-    return member.pod.replaced(metadata=metadata.replaced(annotations=annotations))
+def _has_template(controller: Any) -> bool:
+    return controller.spec.template is not None and bool(controller.spec.template.spec.containers)
+
+
+def _as_in_cluster(member: _Member) -> Pod:
+    """Give a pod the scheduler and the failures of its index that a trace keeps apart."""
+    pod = member.pod
+    if scheduler := member.recorded.get(SCHEDULER):
+        pod = pod.replaced(spec=pod.spec.replaced(scheduler_name=scheduler))
+    if failures := member.recorded.get("indexFailures"):
+        annotations = pod.metadata.annotations | {INDEX_FAILURES: failures}
+        pod = pod.replaced(metadata=pod.metadata.replaced(annotations=annotations))
+    return pod
 
 
 def _created(controller: Any, pod: Pod) -> Pod | None:
@@ -257,16 +270,11 @@ def _replacement_spec(member: _Member, admitted: Pod, *, is_current: bool) -> Po
 
 def _unknown_needs(member: _Member, created: PodSpec, *, is_current: bool) -> Iterator[str]:
     running = member.pod.spec
-    if created.scheduling_gates:  # whoever removed those of the running pod may not do so again
-        yield "scheduling gates"
     if is_current:
         for key, value in created.node_selector.items():
             if running.node_selector.get(key, value) != value:
                 yield f"either of two values in its nodeSelector for {key}"
         return
-    scheduler = member.recorded.get(SCHEDULER) or running.scheduler_name or DEFAULT_SCHEDULER
-    if created.scheduler_name != scheduler:
-        yield f"the scheduler {created.scheduler_name}"
     if created.resource_claims:
         yield "other device claims"
     for volume in created.volumes:

@@ -269,7 +269,7 @@ _FAILURE_RULE = _fields(
 _WORKLOAD_SPEC = _fields(
     "replicas minReadySeconds paused podManagementPolicy serviceName "
     "activeDeadlineSeconds backoffLimit completionMode completions manualSelector parallelism suspend "
-    "backoffLimitPerIndex maxFailedIndexes podReplacementPolicy",
+    "backoffLimitPerIndex maxFailedIndexes podReplacementPolicy managedBy",
     podFailurePolicy=_fields(rules=_FAILURE_RULE),
     ordinals=_fields("start"),
     selector=_SELECTOR,
