@@ -71,7 +71,7 @@ def _scores(side: str, decision: DecisionDiff) -> Table:
     plugins = list(dict.fromkeys(plugin for _, evaluation in evaluations for plugin in evaluation.scores))
     choice = decision.a if side == "a" else decision.b
     table = plain_table(f"{side}: node", numbers=("total", *plugins))
-    table.add_column("")
+    table.add_column("", min_width=1)  # if it is empty, rich would take its width from the numbers
     for node, evaluation in evaluations:
         scores = evaluation.scores
         points = [points_text(scores[plugin].points) if plugin in scores else "" for plugin in plugins]

@@ -113,7 +113,7 @@ BAD_PLUGINS = {
     "a filter that raises": ("filter", RAISES, "no such luck"),
     "a score of the wrong shape": ("score", "return np.zeros(3, dtype=np.int64)", "Bad"),
     "a score of NaN": ("score", "return np.full(len(nodes), np.nan)", "Bad"),
-    "a score out of range": ("score", "return np.full(len(nodes), 101, dtype=np.int64)", "101"),
+    "an infinite score": ("score", "return np.full(len(nodes), np.inf)", "is inf"),
     "a filter of the wrong type": ("filter", "return 'yes'", "Bad"),
     "a filter that writes into the table": ("filter", "nodes.allocatable('cpu')[:] = 0", "read-only"),
 }

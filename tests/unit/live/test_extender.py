@@ -50,6 +50,21 @@ def test_it_chooses_as_the_policy_would_among_watched_nodes() -> None:
     assert kube_scheduler.schedule(pod).node == policys.schedule(pod).node == "n2"
 
 
+class Emptiest:
+    name = "Emptiest"
+
+    def score(self, cycle, pod, nodes):
+        return -1e-9 * nodes.requested("cpu")
+
+
+def test_the_smallest_lead_of_an_only_score_decides_as_in_a_replay() -> None:
+    profile = policy({"score": [{"name": f"{__name__}:Emptiest"}]})
+    kube_scheduler = asking(profile, by_name=True)
+    ASKED["extender"] = Extender(lambda sent: Framework(profile, kube_scheduler.table))
+    decision = kube_scheduler.schedule(PodView(make_pod("new", cpu=1)))
+    assert (decision.node, decision.tied) == ("n2", 1)
+
+
 def test_nodes_that_are_sent_along_are_empty() -> None:
     kube_scheduler = asking(LEAST_ALLOCATED, by_name=False)
     ASKED["extender"] = Extender(partial(sent_nodes, LEAST_ALLOCATED))

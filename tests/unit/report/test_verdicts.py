@@ -198,7 +198,7 @@ def test_latex_has_every_primary_metric(eight_draws, declared):
         "goodput",
     ]
     comparison = ksched.compare(eight_draws.results, primary=names) if declared else eight_draws
-    rows = main_table(comparison).partition(r"\midrule")[2]
+    rows = main_table(comparison).partition(r"\midrule")[2].replace(r"}\\{", " ")  # long headings are wrapped
     assert len(comparison.primary) >= 7
     for metric, part in comparison.primary:
         means = [comparison.mean(*cell, metric, part) for cell in comparison.cells]
