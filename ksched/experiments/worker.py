@@ -12,7 +12,6 @@ from typing import Any
 
 from ksched.common.plugin_warnings import is_about_plugin
 from ksched.common.result_directory.layout import SCHEMA_VERSION
-from ksched.common.result_directory.migrations import EXACT_SCORES
 from ksched.common.stored_notes import run_warnings
 from ksched.common.warning_record import Rank
 from ksched.errors import InputError, KschedError
@@ -158,7 +157,6 @@ def _finished_facts(spec: RunSpec, output: RunOutput) -> dict[str, Any]:
         "t_end_us": output.t_end_us,
         "pending_time_meaningful": output.pending_time_meaningful,
         **({} if spec.external is None else {"reproducible": False}),
-        EXACT_SCORES: True,
         "path": output.path,
         "path_reason": output.path_reason,
         **({"uncached_plugins": list(output.uncached)} if output.uncached else {}),

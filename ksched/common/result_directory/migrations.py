@@ -21,8 +21,6 @@ ReadRows = Callable[[str, Sequence[str] | None], list[Row]]
 
 TRACE_CLOCK = "keeps_trace_clock"
 """The fact that a run's times are those of its trace, and do not begin at 0."""
-EXACT_SCORES = "has_exact_scores"
-"""The fact that a run did not truncate a user's scores."""
 
 
 def migrated_facts(facts: dict[str, Any]) -> dict[str, Any]:
@@ -134,6 +132,10 @@ _JOB_POLICIES = frozenset(
 """Up to 0.2, these were plugins for pods."""
 
 
+_RELEASED_AS = {"0.18.0.dev0": "0.17.0"}
+"""A version that was released with the behaviour of another."""
+
+
 def implied_trace_keys(facts: Mapping[str, Any]) -> dict[str, Any]:
     """Return the keys with which the trace of a run's experiment gives the workload that the run had."""
     replicate = facts["config"].get("replicate") or {}
@@ -155,7 +157,7 @@ def has_comparable_prices(facts: Mapping[str, Any]) -> bool:
 
 def has_former_plugin_rules(facts: Mapping[str, Any]) -> bool:
     """Return whether a run truncated a user's scores and ignored misspelt hooks, as releases up to 0.17 did."""
-    return not facts.get(EXACT_SCORES)
+    return _release(facts) < (0, 18)
 
 
 def implied_config(facts: Mapping[str, Any]) -> dict[str, Any]:
@@ -178,7 +180,8 @@ def _restore_solar_day(config: dict[str, Any]) -> None:
 
 
 def _release(facts: Mapping[str, Any]) -> tuple[int, int]:
-    major, minor, *_ = facts["ksched"]["version"].split(".")
+    version = facts["ksched"]["version"]
+    major, minor, *_ = _RELEASED_AS.get(version, version).split(".")
     return int(major), int(minor)
 
 
@@ -244,6 +247,13 @@ def _restore_kueue(config: dict[str, Any]) -> None:
                 plugin["args"].setdefault("workloadPriorityClassDefaulting", False)
 
 
+def _restore_idle_syncs(config: dict[str, Any]) -> None:
+    """Under any fault, controllers made the syncs that have nothing to do."""
+    faults = config["cluster"].get("faults") or {}
+    if faults.get("schedule") or faults.get("rates"):
+        faults["idle_syncs"] = True
+
+
 _CONFIG_MIGRATIONS = (
     ((0, 3), _move_job_policies),
     ((0, 11), _fix_scalers_order),
@@ -252,5 +262,6 @@ _CONFIG_MIGRATIONS = (
     ((0, 15), _unset_overhead),
     ((0, 17), _keep_unfit_jobs),
     ((0, 18), _restore_kueue),
+    ((0, 18), _restore_idle_syncs),
 )
 """Each applies to the runs of the releases before its own."""

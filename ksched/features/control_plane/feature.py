@@ -59,15 +59,15 @@ class ControlPlaneFeature(Feature[None]):
 
     def needs_full_model(self) -> str | None:
         options = self.setup.options
-        if options.has_slow_components or options.has_faults:
-            return "the cluster has latencies or faults"
+        if options.has_slow_components:
+            return "the cluster has latencies"
         if options.has_latencies and not self.setup.is_timed:
             return "decisions take time in a replay without times"
         return None
 
     @classmethod
     def run_facts(cls, setup: Setup, cluster: Cluster, missing: UnknownNames) -> dict[str, Any]:
-        is_deferred = setup.options.has_latencies and cluster.api.load is None
+        is_deferred = (setup.options.has_latencies or setup.options.has_faults) and cluster.api.load is None
         return {"deferred_tables": ["control_plane"]} if is_deferred else {}
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:

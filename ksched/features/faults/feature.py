@@ -58,7 +58,7 @@ class FaultsFeature(Feature[FaultsOptions]):
         return None
 
     def needs_full_model(self) -> str | None:
-        return "faults are injected" if self.setup.options.has_faults else None
+        return "a fault is not the crash of a node that comes back" if self.options.study_control_plane else None
 
     def attach(self, cluster: Cluster) -> None:
         if self.options.checkpoints and self.setup.replay is None:

@@ -39,7 +39,7 @@ class OutagesFeature(Feature[None]):
         return has_services(self.setup.trace())
 
     def needs_full_model(self) -> str | None:
-        return None
+        return "faults change the readiness of services" if self.setup.options.has_faults else None
 
     def leaves_table_loop(self) -> str | None:
         return None

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from ksched.cluster.clock import Clock
 from ksched.objects.core.pod import ContainerStatus, Pod
-from ksched.objects.machinery.meta import condition_of
+from ksched.objects.machinery.meta import Condition, condition_of
 from ksched.objects.resources import is_sidecar
 from ksched.objects.wellknown import STOPPED_BY_JOB_POLICY
 from ksched.sim.kernel import SECOND
@@ -31,13 +31,20 @@ def finish_time(pod: Pod, clock: Clock) -> int:
     ends = [_ended(status) for status in statuses]
     if ends and all(ends):
         return max(clock.parse(end) for end in ends if end)
-    ready = condition_of(pod.status.conditions, "Ready")
-    if ready is not None and ready.status == "False" and ready.last_transition_time:
-        return clock.parse(ready.last_transition_time)
+    if (since := unready_since(pod.status.conditions, clock)) is not None:
+        return since
     meta = pod.metadata
     if meta.deletion_timestamp is not None:
         return clock.parse(meta.deletion_timestamp) - (meta.deletion_grace_period_seconds or 0) * SECOND
     return clock.parse(meta.creation_timestamp or clock.timestamp())
+
+
+def unready_since(conditions: Sequence[Condition], clock: Clock) -> int | None:
+    """Return when a pod with these conditions became unready; None unless it is."""
+    ready = condition_of(conditions, "Ready")
+    if ready is None or ready.status != "False" or not ready.last_transition_time:
+        return None
+    return clock.parse(ready.last_transition_time)
 
 
 def _ended(status: ContainerStatus) -> str | None:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Hashable, Sequence
 from functools import partial
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 from ksched.cluster.apiserver.client import Client
 from ksched.cluster.controllers.common.context import Context, Controller
@@ -16,7 +16,7 @@ from ksched.objects.core.pod import Pod, Toleration
 from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, tolerates
 from ksched.objects.machinery.meta import Condition, ObjectReference, condition_of
 from ksched.objects.wellknown import DISRUPTION_TARGET, UNREACHABLE_TAINT
-from ksched.sim.kernel import SECOND, Timer
+from ksched.sim.kernel import SECOND, Kernel, Timer
 
 NOT_READY: Final = "node.kubernetes.io/not-ready"
 UNREACHABLE: Final = UNREACHABLE_TAINT
@@ -75,6 +75,7 @@ def swap_taints(client: Client, node: Node, effect: str, add: Sequence[str], rem
         yield from write(remove)
 
 
+PodKey = TypeVar("PodKey", bound=Hashable)
 Key = tuple[str, str, str | None]
 """Namespace, name and uid: a pod that reuses the name of an evicted one must not be deleted in its place."""
 
@@ -84,6 +85,65 @@ class _Eviction(NamedTuple):
 
     since: int
     timer: Timer
+
+
+class EvictionTimers(Generic[PodKey]):
+    """Calls ``evict`` for each pod whose node has had NoExecute taints for longer than it tolerates."""
+
+    def __init__(
+        self,
+        kernel: Kernel,
+        evict: Callable[[PodKey], object],
+        on_cancel: Callable[[PodKey], object] = lambda key: None,
+    ) -> None:
+        self._kernel = kernel
+        self._evict = evict
+        self._on_cancel = on_cancel
+        self._evictions: dict[PodKey, _Eviction] = {}
+
+    def consider(self, key: PodKey, taints: Sequence[Taint], tolerations: Sequence[Toleration]) -> None:
+        """Plan, cancel or carry out a pod's eviction, given the NoExecute taints that its node has now."""
+        seconds = tolerated_for(taints, tolerations)
+        if not seconds:
+            self.cancel(key)
+            if seconds == 0:
+                self._evict(key)
+            return
+        planned = self._evictions.get(key)
+        since = self._kernel.now
+        if planned is not None:
+            if planned.since < since:
+                return  # a planned eviction keeps its time when taints change
+            self.cancel(key)
+        timer = self._kernel.call_at(since + seconds * SECOND, self._due, key, priority=RECONCILE)
+        self._evictions[key] = _Eviction(since, timer)
+
+    def _due(self, key: PodKey) -> None:
+        del self._evictions[key]
+        self._evict(key)
+
+    def cancel(self, key: PodKey) -> None:
+        """Forget a pod's eviction, if one is planned."""
+        planned = self._evictions.pop(key, None)
+        if planned is not None:
+            planned.timer.cancel()
+            self._on_cancel(key)
+
+
+def no_execute_taints(node: Node) -> tuple[Taint, ...]:
+    """Return the taints of a node that evict pods."""
+    return tuple(taint for taint in node.spec.taints if taint.effect == NO_EXECUTE)
+
+
+def disruption_by_taint(pod: Pod) -> Condition:
+    """Return the condition that a pod gets before a taint evicts it."""
+    return Condition(
+        type=DISRUPTION_TARGET,
+        observed_generation=pod.metadata.generation,
+        status="True",
+        reason="DeletionByTaintManager",
+        message="Taint manager: deleting due to NoExecute taint",
+    )
 
 
 class TaintEvictionController(Controller):
@@ -98,7 +158,7 @@ class TaintEvictionController(Controller):
         super().__init__(context)
         self._taints: dict[str, tuple[Taint, ...]] = {}
         """By name of the node."""
-        self._evictions: dict[Key, _Eviction] = {}
+        self._timers = EvictionTimers(context.kernel, self.queue.add, self._report_cancellation)
         self._watches_pods = False
         self.nodes = WorkQueue(context.kernel, self.sync_node, context.config)
         context.informer(Node).follow(self._node_changed, self._node_gone)
@@ -106,7 +166,7 @@ class TaintEvictionController(Controller):
     # -- events -----------------------------------------------------------------------------------------------
 
     def _node_changed(self, node: Node) -> None:
-        taints = tuple(taint for taint in node.spec.taints if taint.effect == NO_EXECUTE)
+        taints = no_execute_taints(node)
         if not self._context.manages(node):
             # A trace that records node failures also records their effect on pods.
             taints = tuple(taint for taint in taints if taint.key not in (NOT_READY, UNREACHABLE))
@@ -133,7 +193,7 @@ class TaintEvictionController(Controller):
                 self._consider(new, taints)
 
     def _pod_gone(self, pod: Pod) -> None:
-        self._cancel((pod.namespace, pod.name, pod.metadata.uid))
+        self._timers.cancel((pod.namespace, pod.name, pod.metadata.uid))
 
     # -- eviction deadlines ------------------------------------------------------------------------------------
 
@@ -143,31 +203,10 @@ class TaintEvictionController(Controller):
             self._consider(pod, self._taints.get(name, ()))
 
     def _consider(self, pod: Pod, taints: Sequence[Taint]) -> None:
-        key = (pod.namespace, pod.name, pod.metadata.uid)
-        seconds = tolerated_for(taints, pod.spec.tolerations)
-        if not seconds:
-            self._cancel(key)
-            if seconds == 0:
-                self.queue.add(key)
-            return
-        planned = self._evictions.get(key)
-        since = self._kernel.now
-        if planned is not None:
-            if planned.since < since:
-                return  # a planned eviction keeps its time when taints change
-            self._cancel(key)
-        timer = self._kernel.call_at(since + seconds * SECOND, self._due, key, priority=RECONCILE)
-        self._evictions[key] = _Eviction(since, timer)
+        self._timers.consider((pod.namespace, pod.name, pod.metadata.uid), taints, pod.spec.tolerations)
 
-    def _due(self, key: Key) -> None:
-        del self._evictions[key]
-        self.queue.add(key)
-
-    def _cancel(self, key: Key) -> None:
-        planned = self._evictions.pop(key, None)
-        if planned is not None:
-            planned.timer.cancel()
-            self._report(key, f"Cancelling deletion of Pod {key[0]}/{key[1]}")
+    def _report_cancellation(self, key: Key) -> None:
+        self._report(key, f"Cancelling deletion of Pod {key[0]}/{key[1]}")
 
     # -- sync -------------------------------------------------------------------------------------------------
 
@@ -177,13 +216,7 @@ class TaintEvictionController(Controller):
         namespace, name, uid = key
         pod = yield from if_found(self._client.get, Pod, namespace, name)
         if pod is not None and pod.metadata.uid == uid:
-            reason = Condition(
-                type=DISRUPTION_TARGET,
-                observed_generation=pod.metadata.generation,
-                status="True",
-                reason="DeletionByTaintManager",
-                message="Taint manager: deleting due to NoExecute taint",
-            )
+            reason = disruption_by_taint(pod)
             now = self._context.clock.timestamp()
             if set_pod_condition(pod, reason, now) is not pod:
                 change = partial(set_pod_condition, new=reason, now=now)
