@@ -16,7 +16,6 @@ axes:
     gpuspec25: {name: "openb:gpuspec25", replay: *replay}
     multigpu40: {name: "openb:multigpu40", replay: *replay}
   seed: [2]
-figures: false
 
 tune:
   arguments:

@@ -7,8 +7,6 @@ name: quickstart
 question: >
   On a busy cluster of mixed nodes, do jobs wait less if pods are packed tightly than if they are spread?
 baseline: {policy: default}
-# `ksched report` writes the figures as SVG and PDF files when you need them.
-figures: false
 # What answers the question: the report tests this metric, and says it first.
 primary: [job_wait_mean]
 
@@ -32,5 +30,4 @@ trace:
   # Every policy runs on the same eight workloads.
   replicates: {draws: 8}
   # Bare pods, to be quick. With `expand: workloads` the same pods come as Jobs and Deployments, through the controllers.
-  # No row is stored per scheduling attempt; `ksched explain` and `ksched diff` simulate a run again.
   replay: {mode: timestamp, expand: pods}

@@ -98,8 +98,6 @@ question: Does my policy place this workload better than the default profile?
 baseline: {policy: default}
 # The metrics that are tested for significance. Testing more of them needs more draws.
 primary: [job_wait_mean, job_wait_p99, job_completion_mean]
-# `ksched report` writes the figures as SVG and PDF files when you need them.
-figures: false
 
 axes:
   policy:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
+from shlex import quote
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
@@ -115,15 +116,13 @@ def report(
         store_summary(directory, printed._replace(has_all_details=bool(detailed)))
 
 
-def report_if_changed(
-    sweep: Sweep, *, figures: bool | None = None, details: bool = False, jobs: int = 1, verbose: bool = False
-) -> None:
+def report_if_changed(sweep: Sweep, *, figures: bool | None = None, jobs: int = 1, verbose: bool = False) -> None:
     """Print the verdict, then find the first divergences and write the report; or print its cached summary.
 
     Args:
         sweep: The finished runs.
-        figures: Whether to write figure files; by default, only to replace existing ones.
-        details: Whether each of several workloads gets its own sections, first divergences and figures.
+        figures: Whether to write figure files, and give each of several workloads its own sections, first
+            divergences and figures. By default, only existing files are replaced.
         jobs: The number of processes that look for divergences.
         verbose: Whether to print the full summary, which is not cached.
     """
@@ -136,7 +135,7 @@ def report_if_changed(
     has_figures = (directory / "report" / "figures").is_dir()
     before = None if verbose or (figures and not has_figures) else load_summary(directory)
     results = sweep.own_results()
-    if before is not None and (before.has_all_details or not details):
+    if before is not None and (before.has_all_details or not figures):
         if before.text and before.width == _width(Console()) and not any_printed():
             Console().print(Text.from_ansi(before.text), soft_wrap=True)
         else:
@@ -151,7 +150,7 @@ def report_if_changed(
         measurements = Measurements(results)
         comparison = compare_for_report(measurements.results)
     printed = _print_table(comparison, verbose, [])
-    details = details or len(comparison.workloads) == 1
+    details = bool(figures) or len(comparison.workloads) == 1
     if details or verbose:
         with Console(stderr=True).status("finding where the policies diverge"):
             lines = divergence_lines(comparison, divergences(directory, jobs=jobs))
@@ -222,7 +221,10 @@ def _print_table(comparison: Comparison, verbose: bool, divergence: list[dict[st
 
 
 def _print_page(page: Path) -> None:
-    Console().print(f"\nreport: {page}", highlight=False, soft_wrap=True)
+    lines = ["", f"report: {page}"]
+    if not (page.parent / "figures").is_dir():
+        lines.insert(1, f"figures as SVG and PDF files: ksched report {quote(str(page.parent.parent))}")
+    Console().print("\n".join(lines), highlight=False, markup=False, soft_wrap=True)
 
 
 def _divergence(

@@ -335,10 +335,9 @@ def compare(
             with _reporting_if_interrupted(plan, output):
                 sweep = _run(planner, only, output, options | {"find_divergences": False}, target)
             if sweep.result.done or sweep.result.kept:
-                details = figures is not False and (figures or plan.experiment.asks_for_figures)
                 figures = (plan.experiment.figures or None) if figures is None else figures
                 jobs = jobs or divergence_jobs(ResultDirectory(sweep.directory), sweep.plan)
-                report_if_changed(sweep, figures=figures, details=details, jobs=jobs, verbose=verbose)
+                report_if_changed(sweep, figures=figures, jobs=jobs, verbose=verbose)
     if policy or load or quota or autoscale or metric or price or baseline or calls or study.overrides:
         out.print(f"experiment, to copy and edit: {sweep.directory / FILE}", highlight=False, soft_wrap=True)
     if profile_plugins:

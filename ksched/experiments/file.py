@@ -122,7 +122,7 @@ class Experiment:
     """The file; paths in it are relative to its folder."""
     document: Document = field(repr=False)
     tune: TuneKeys | None = None
-    figures: bool = True
+    figures: bool = False
     focus: tuple[str, ...] = ()
     prices: dict[str, float] | str = field(default_factory=dict)
     placed_again: bool = False
@@ -140,10 +140,6 @@ class Experiment:
         """Axis -> names of its values, both in the order of the file."""
         return {name: axis.names for name, axis in self.axes.items()}
 
-    @property
-    def asks_for_figures(self) -> bool:
-        """Whether the file itself says ``figures: true``, which stands for ``--figures``."""
-        return self.figures and self.document.has(("figures",))
 
     @property
     def folder(self) -> Path:
@@ -228,9 +224,9 @@ class ExperimentKeys(Options):
     probes: list[str] = Field([], description="further measures to record, each a result table: `fragmentation`")
     exports: list[str] = Field([], description="files written beside the results: `load-curves`")
     figures: bool = Field(
-        True,
-        description="whether `ksched compare` also writes the figures as SVG and PDF files; "
-        "each of several workloads gets its own only if you set this key",
+        False,
+        description="whether `ksched compare` also writes the figures as SVG and PDF files, "
+        "and every workload's details",
     )
     primary: list[str] = Field(
         [],

@@ -128,12 +128,11 @@ THRESHOLDS = {"thresholds": {"cpu": 30}, "targetThresholds": {"cpu": 70}}
 DESCHEDULER = {"interval": "5m", "strategies": {"LowNodeUtilization": THRESHOLDS}}
 ROWS = {
     "defaults": Row("default settings"),
-    "tuned": Row(
-        "`replay: {decisions: none, expand: pods}`", options={"replay": {"expand": "pods", "decisions": "none"}}
-    ),
+    "tuned": Row("`replay: {expand: pods}`", options={"replay": {"expand": "pods"}}),
     "own-score": Row("a score of your own, without declarations", policy=OwnScore),
     "own-filter": Row("such a filter", policy=OwnFilter),
     "sjf": Row("`ShortestJobFirst`", policy="ShortestJobFirst"),
+    "suspensions": Row("`ShortestRemainingTime`, which suspends jobs", policy="ShortestRemainingTime"),
     "kueue": Row("`Kueue`, two queues in a cohort", with_tenants, kueue()),
     "gangs": Row("a quarter of the jobs are gangs", with_gangs),
     "priorities": Row("a tenth of the jobs preempt", with_priorities),

@@ -106,6 +106,7 @@ WORKLOADS = {
     "busy-more-nodes": Workload("busy-10000-400-288", policy=OWN_ORDER),
     "busy-more-shapes": Workload("busy-10000-40-2880", policy=OWN_ORDER),
     "azure": on_azure(),
+    "azure-named": Workload("azure"),
     "azure-consolidate": on_azure()._replace(policy={"plugins": ["MostAllocated", "Consolidate"]}),
     "azure-descheduler": on_azure(descheduler=DESCHEDULER),
     "azure-cluster-autoscaler": on_azure(groups=HOSTS, scaler="cluster-autoscaler"),
@@ -238,6 +239,8 @@ def replay(name: str, source: Path, folder: Path) -> tuple[dict[str, float], pd.
     workload, results = WORKLOADS[name], folder / f"{name}.{'current' if source == ROOT else 'baseline'}"
     if name == "quickstart":
         arguments = ["compare", source / "experiments" / "quickstart" / "experiment.yaml"]
+    elif name == "azure-named":  # with default settings, which the loop covers
+        arguments = ["compare", "azure", "--policy", "FirstFit", "--rival", "none"]
     elif name == "openb":
         arguments = ["compare", "openb", "--policy", "scores.py:Tight"]
     else:
