@@ -133,7 +133,7 @@ def one_seed(monkeypatch):
     """Let a comparison break ties with one seed by default, in a test that needs no verdict."""
     monkeypatch.setattr("ksched.experiments.study.defaults.replicates._SEEDS", 1)
     monkeypatch.setattr("ksched.experiments.study.defaults.replicates._FEW_SEEDS", 1)
-    monkeypatch.setattr("ksched.experiments.study.request.Request.is_one_replay", True)
+    monkeypatch.setattr("ksched.experiments.study.request.StudyRequest.is_one_replay", True)
 
 
 @pytest.fixture

@@ -17,7 +17,7 @@ from ksched.report.analysis.grid import Grid
 from ksched.report.analysis.judge import Gap, judge
 from ksched.report.analysis.limits import NO_LIMITS, Limits, Tolerance
 from ksched.report.analysis.means import Key, Values
-from ksched.report.analysis.measures import Measures, Record
+from ksched.report.analysis.measures import Measures, PolicyRecord
 from ksched.report.analysis.primary import limits_of
 from ksched.report.analysis.rules import Conflict, Violation
 from ksched.report.data.results import Results, RunTables
@@ -41,14 +41,14 @@ class Measurements:
     """
 
     values: Mapping[str, Sequence[float]]
-    records: Mapping[str, Record]
+    records: Mapping[str, PolicyRecord]
     whole: Mapping[str, float] = field(default_factory=dict)
     tails: Mapping[str, Measurements] = field(default_factory=dict)
     nominal: Sequence[float] = ()
     limits: Limits = NO_LIMITS
 
     def _gap(self, policy: str, other: str) -> Gap | None:
-        own, theirs = (self.records.get(side) or Record({}) for side in (policy, other))
+        own, theirs = (self.records.get(side) or PolicyRecord({}) for side in (policy, other))
         gap = judge(own, theirs, None, self.limits)
         # The suite fixes the rules and the inputs, and a policy has to do without one that a scenario lacks.
         return None if isinstance(gap, Conflict) else gap
@@ -136,7 +136,7 @@ def measure(
     by_policy: dict[str, dict[str, Measures]] = {}
     for (policy, workload), record in measured.records.by_cell.items():
         by_policy.setdefault(policy, {}).update({f"{workload}/{seed}": run for seed, run in record.by_seed.items()})
-    records = {policy: Record(by_seed) for policy, by_seed in by_policy.items()}
+    records = {policy: PolicyRecord(by_seed) for policy, by_seed in by_policy.items()}
     bounds = _bounds(grid, scenario.bound()) if with_bound else []
     measurements = Measurements(values_of(objective.name, scenario.part), records, nominal=bounds, limits=limits)
     if grid.continuous:

@@ -27,7 +27,7 @@ from ksched.experiments.inspection.specs import one_cell
 from ksched.experiments.inspection.trial import first_decisions
 from ksched.experiments.plan import make_plan
 from ksched.experiments.study.flags import TraceStudy, experiment_of_trace
-from ksched.experiments.study.planner import Planner
+from ksched.experiments.study.planner import StudyPlanner
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.protocols import SCALING_POINTS
 from ksched.question import has_node_groups
@@ -61,7 +61,7 @@ def trial_run(
     if given is None:
         load_trace(trace, data=data)  # says what is there instead
         raise InputError(f"{trace} is not a trace", where="--trace", hint="see `ksched traces list`")
-    experiment = replace(Planner(given, data=data).experiment, placed_again=False)
+    experiment = replace(StudyPlanner(given, data=data).experiment, placed_again=False)
     return make_plan(one_cell(experiment, {"policy": given.focus[0]}), data=data, only_draws=True).selected[0]
 
 

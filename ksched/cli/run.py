@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from ksched.experiments.plan import Plan
     from ksched.experiments.study.facts import Purpose
     from ksched.experiments.study.flags import TraceStudy
-    from ksched.experiments.study.planner import Planner
+    from ksched.experiments.study.planner import StudyPlanner
     from ksched.experiments.sweep import Sweep
     from ksched.report.analysis.precision import PrecisionTarget
 
@@ -384,11 +384,11 @@ def _parse_loads(texts: Iterable[str]) -> tuple[float, ...]:
     return tuple(sorted(loads))
 
 
-def _planner(path: Path, study: TraceStudy | None, data: Path | None, yes: bool, purpose: Purpose) -> Planner:
+def _planner(path: Path, study: TraceStudy | None, data: Path | None, yes: bool, purpose: Purpose) -> StudyPlanner:
     from ksched.experiments.expand import count_cells
     from ksched.experiments.plan import MANY_CELLS
     from ksched.experiments.study.loading import given_experiment
-    from ksched.experiments.study.planner import Planner
+    from ksched.experiments.study.planner import StudyPlanner
     from ksched.experiments.worker_process import start_small
 
     start_small()
@@ -396,10 +396,10 @@ def _planner(path: Path, study: TraceStudy | None, data: Path | None, yes: bool,
     cells = count_cells(experiment)
     if cells > MANY_CELLS and not yes and sys.stdin.isatty():
         yes = typer.confirm(f"The axes multiply to {cells:,} runs. Continue?", abort=True)
-    return Planner(experiment, data=data, purpose=purpose, many=yes, notify=_inform)
+    return StudyPlanner(experiment, data=data, purpose=purpose, many=yes, notify=_inform)
 
 
-def _first_plan(planner: Planner, output: Path | None, only: list[str] | None, dry_run: bool) -> Plan:
+def _first_plan(planner: StudyPlanner, output: Path | None, only: list[str] | None, dry_run: bool) -> Plan:
     """Plan before any run. A command that makes no first replays takes the facts from those that are stored."""
     from ksched.experiments.sweep import default_output
 
@@ -440,7 +440,7 @@ def _checked_and_reserved(plan: Plan, output: Path | None, executor: str) -> Abs
 
 
 def _run(
-    planner: Planner,
+    planner: StudyPlanner,
     only: list[str] | None,
     output: Path | None,
     options: dict[str, Any],

@@ -140,7 +140,6 @@ class Experiment:
         """Axis -> names of its values, both in the order of the file."""
         return {name: axis.names for name, axis in self.axes.items()}
 
-
     @property
     def folder(self) -> Path:
         """The folder that paths in the file are relative to."""

@@ -53,7 +53,7 @@ from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.estimates import Estimates
 from ksched.runs.feature import Setup
 from ksched.runs.policies import ClusterTraits, PolicyFragment, complete, policy_of
-from ksched.runs.policies.completion import Route, as_written
+from ksched.runs.policies.completion import ProfileRoute, as_written
 from ksched.runs.policies.names import DECIDING_WEIGHT, ESTIMATING_POLICIES
 from ksched.runs.replay_options import claims_gpus
 from ksched.runs.run_spec import RunSpec, SchedulerSource
@@ -309,7 +309,7 @@ class _Policy:
     canonical: dict[str, Any]
     hashes: dict[str, str]
     is_oracle: bool = False
-    routes: tuple[Route, ...] = ()
+    routes: tuple[ProfileRoute, ...] = ()
     decision_ns: int | None = None
     needs_estimates: bool = False
 

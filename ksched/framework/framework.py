@@ -58,7 +58,7 @@ from ksched.framework.status import Code, Status
 from ksched.objects import Node
 from ksched.tables import ExpectedPod, NodeTable, NodeView, PodView
 from ksched.tables.arrays import Int32Array, IntArray
-from ksched.tables.changes import Rows
+from ksched.tables.changes import NodeRows
 
 
 class Framework(BindingCycle):
@@ -300,7 +300,7 @@ class Framework(BindingCycle):
             return None
         return Status.error(f'running "{error.plugin}" filter plugin: {", ".join(error.reasons)}').by(error.plugin)
 
-    def break_tie(self, rows: IntArray, cycle: Cycle, tied: Rows | None = None) -> int:
+    def break_tie(self, rows: IntArray, cycle: Cycle, tied: NodeRows | None = None) -> int:
         """Return one of the equally good ``rows[tied]`` (default: all ``rows``)."""
         if tied is None:
             tied = np.arange(len(rows))

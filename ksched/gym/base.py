@@ -24,7 +24,7 @@ from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.study.facts import Purpose
 from ksched.experiments.study.loading import given_experiment
 from ksched.experiments.study.metrics import limits_of_plan
-from ksched.experiments.study.planner import Planner, run_in_scratch
+from ksched.experiments.study.planner import StudyPlanner, run_in_scratch
 from ksched.framework import Decision
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.extra_observations import LARGEST, Extra
@@ -33,7 +33,7 @@ from ksched.gym.actions import Actions
 from ksched.gym.levels import Level
 from ksched.gym.rewards import Episode, OfResults, Reference, Step, Stepwise, primary_reward, reward_of
 from ksched.runs.feature import Setup
-from ksched.runs.route import NOT_TRIED, Route
+from ksched.runs.route import NOT_TRIED, ReplayRoute
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import Simulation, setup_of
 from ksched.runs.source import trace_of
@@ -81,14 +81,14 @@ class Episodes:
                     where=str(path),
                     hint='choose among its runs: policy="default", only=["trace=monday"]',
                 )
-            planner = Planner(given_experiment(path, data=data), data=data)
+            planner = StudyPlanner(given_experiment(path, data=data), data=data)
             if policy is not None or not any(one.startswith("policy=") for one in chosen):
                 chosen.append(f"policy={policy or planner.experiment.axes['policy'].names[0]}")
         else:
             if chosen:
                 raise InputError("only= chooses among the runs of an experiment file", where=str(source))
             unresolved = search_experiment(_AGENT, policy, source, nodes, given | {"name": "gym"}, CALLER)
-            planner = Planner(unresolved, data=data, purpose=purpose)
+            planner = StudyPlanner(unresolved, data=data, purpose=purpose)
         if reward is None:
             planner.settle(run_in_scratch)
         else:
@@ -219,7 +219,7 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         self._episodes, self._reward, self._actions = episodes, episodes.reward, actions
         self._run: RunT | None = None
         self._setups: dict[int, Setup] = {}
-        self._route = Route(not_looped=None if self._may_loop else NOT_TRIED)
+        self._route = ReplayRoute(not_looped=None if self._may_loop else NOT_TRIED)
         self._warned: set[str] = set()
 
     def _set_shapes(self, unscaled: Mapping[str, tuple[int, ...]] = {}, **shapes: tuple[int, ...]) -> None:

@@ -18,9 +18,9 @@ from ksched.framework.jobs.job_choice import (
     CLUSTER_COLUMNS,
     JOB_COLUMNS,
     WINDOW,
-    Choice,
     JobChooser,
     JobNodeChooser,
+    JobObservation,
     is_valid,
 )
 from ksched.framework.jobs.node_observer import NODE_COLUMNS
@@ -39,9 +39,9 @@ class Agent(JobChooser):
     """The job policy of an episode. It hands each choice to the environment's caller."""
 
     name = "Agent"
-    ask: Callable[[tuple[Choice, JobTable]], int | None]
+    ask: Callable[[tuple[JobObservation, JobTable]], int | None]
 
-    def _next_action(self, choice: Choice, jobs: JobTable) -> int | None:
+    def _next_action(self, choice: JobObservation, jobs: JobTable) -> int | None:
         return self.ask((choice, jobs))
 
 

@@ -21,7 +21,7 @@ from ksched.tables import NodeTable, PodView
 from ksched.tables.arrays import AnyArray, FloatArray, readonly
 from ksched.tables.usage_history import STEP, Query, UsageSamples, query
 from ksched.traces.kubernetes.measurements import WHOLE_POD
-from ksched.traces.prometheus.pod_series import Owner
+from ksched.traces.prometheus.pod_series import SeriesOwner
 
 RESOURCES = (CPU, MEMORY)
 _MAX_EXPIRED_STEPS = 36
@@ -83,11 +83,11 @@ class LiveHistory:
         self.origin = 0
         self._warn = warn
         self._has_warned = False
-        self._services: dict[Owner, _Service] = {}
+        self._services: dict[SeriesOwner, _Service] = {}
         self._numbers = count()
         self._version = 0
         self._read_version = (0, 0)
-        self._combined: dict[tuple[Owner, str, str, int], AnyArray] = {}
+        self._combined: dict[tuple[SeriesOwner, str, str, int], AnyArray] = {}
         self._sums: WeakKeyDictionary[NodeTable, dict[Query, _NodeSums]] = WeakKeyDictionary()
 
     @property
@@ -101,7 +101,7 @@ class LiveHistory:
 
     # -- writing --------------------------------------------------------------------------------------------
 
-    def add(self, steps: range, samples: Mapping[Owner, NewSamples]) -> None:
+    def add(self, steps: range, samples: Mapping[SeriesOwner, NewSamples]) -> None:
         """Add the samples of the next steps, which may overlap the last ones, and drop those that are too old."""
         # Until this call returns, the scheduler still reads the step before the new first one.
         oldest = steps.stop - self.length - 1
@@ -176,7 +176,7 @@ class LiveHistory:
         totals = np.bincount(places, np.concatenate(amounts)).astype(np.float64)
         return UsageSamples(pods, (steps.start + offsets) * STEP - self.origin, totals)
 
-    def _requests(self, service: Owner, asked: Query, pod: PodView, container: str | None) -> dict[str, int]:
+    def _requests(self, service: SeriesOwner, asked: Query, pod: PodView, container: str | None) -> dict[str, int]:
         """Return the containers whose series add up to what is asked, each with its request."""
         requests = {name: amounts.get(asked.resource, 0) for name, amounts in pod.container_requests.items()}
         is_whole_pod = container is None or len(requests) == 1
@@ -193,7 +193,7 @@ class LiveHistory:
             total += values
         return total
 
-    def _of_replicas(self, service: Owner, container: str, resource: str, steps: range) -> AnyArray:
+    def _of_replicas(self, service: SeriesOwner, container: str, resource: str, steps: range) -> AnyArray:
         """Return the mean CPU or the highest memory of a container over the pods of a service."""
         key = service, container, resource, len(steps)
         if key in self._combined:

@@ -22,7 +22,7 @@ from ksched.objects.core.networking import Service
 from ksched.objects.job_identity import job_name
 from ksched.tables import NODE, PodView
 from ksched.tables.network import Dependency, JobKey, Link, Network
-from ksched.traces.prometheus.pod_series import Owner
+from ksched.traces.prometheus.pod_series import SeriesOwner
 
 _SCALED_KINDS = (ReplicaSet, StatefulSet)
 
@@ -101,7 +101,7 @@ class LiveNetwork(Network):
         for job, owner in self._controllers.items():
             if job not in self._pods:  # its pods are still to be created
                 labels = owner.spec.template.metadata.labels
-                yield _workload(job, service_of_labelled(Owner(owner.KIND, job[0], owner.name), labels), [labels])
+                yield _workload(job, service_of_labelled(SeriesOwner(owner.KIND, job[0], owner.name), labels), [labels])
 
     def _resolve(self) -> None:
         if self._informer.store:
@@ -139,5 +139,5 @@ class LiveNetwork(Network):
         return replicas
 
 
-def _workload(job: JobKey, service: Owner, labels: Sequence[Mapping[str, str]]) -> Workload:
+def _workload(job: JobKey, service: SeriesOwner, labels: Sequence[Mapping[str, str]]) -> Workload:
     return Workload(job, (f"{service.namespace}/{service.name}", service.name), labels)

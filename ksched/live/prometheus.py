@@ -18,7 +18,7 @@ from ksched.tables.arrays import AnyArray
 from ksched.traces.kubernetes.measurements import WINDOW_S
 from ksched.traces.prometheus.client import Access, Client, TemporaryFailure
 from ksched.traces.prometheus.exporters import require_one_cluster
-from ksched.traces.prometheus.pod_series import Owner, PodOwners
+from ksched.traces.prometheus.pod_series import PodOwners, SeriesOwner
 from ksched.traces.prometheus.pod_usage import cpu_and_peak_memory
 from ksched.traces.prometheus.queries import Queries, Span
 from ksched.traces.prometheus.spelling import Spelling
@@ -134,7 +134,7 @@ class _Reader:
             steps = range(first, min(first + _STEPS_AT_ONCE, present))
             history.add(steps, self._read(steps))
 
-    def _read(self, steps: range) -> dict[Owner, dict[tuple[str, str], AnyArray]]:
+    def _read(self, steps: range) -> dict[SeriesOwner, dict[tuple[str, str], AnyArray]]:
         span = Span(steps.start * WINDOW_S, steps.stop * WINDOW_S)
         usage = UsageSeries(self._queries, details=False)
         usage.read(span)
@@ -142,14 +142,14 @@ class _Reader:
             return {}
         services = self._services(Span(span.begin - WINDOW_S, span.end + WINDOW_S))
         numbers = np.arange(steps.start, steps.stop)
-        by_service: dict[Owner, dict[tuple[str, str], AnyArray]] = defaultdict(dict)
+        by_service: dict[SeriesOwner, dict[tuple[str, str], AnyArray]] = defaultdict(dict)
         for (namespace, pod), samples in usage.samples.items():
-            service = services.get((namespace, pod)) or Owner("Pod", namespace, pod)
+            service = services.get((namespace, pod)) or SeriesOwner("Pod", namespace, pod)
             for container, values in cpu_and_peak_memory(samples, numbers).items():
                 by_service[service][pod, container] = np.rint(values)
         return by_service
 
-    def _services(self, span: Span) -> dict[tuple[str, str], Owner]:
+    def _services(self, span: Span) -> dict[tuple[str, str], SeriesOwner]:
         """Return the service of each pod that has a controller, by namespace and name."""
         owners = PodOwners(self._queries)
         owners.read(span)

@@ -27,7 +27,7 @@ from ksched.experiments.executors import PROCESSES, default_jobs
 from ksched.experiments.file import SEED, Experiment, plain_keys, with_own_replicates
 from ksched.experiments.inline import Inputs
 from ksched.experiments.study.metrics import experiment_metrics, goal_of
-from ksched.experiments.study.planner import Planner, to_stderr
+from ksched.experiments.study.planner import StudyPlanner, to_stderr
 from ksched.experiments.workloads import TraceFragment
 from ksched.objective.outcome import BASELINE, CALLER, Candidate, Outcome, Problem
 from ksched.objective.workers import Workers
@@ -273,7 +273,7 @@ class Objective:
         return f"<Objective: {self.direction} {self._problem.metric} on seeds {', '.join(self._problem.seeds)}>"
 
 
-def _of_baseline(planner: Planner, *, holds_out: bool) -> Experiment:
+def _of_baseline(planner: StudyPlanner, *, holds_out: bool) -> Experiment:
     """Return the experiment of a settled search, with the baseline as its only policy."""
     if planner.study is None:
         return planner.experiment

@@ -14,7 +14,7 @@ NOT_TRIED = "the caller does not use it"
 
 
 @dataclass
-class Route:
+class ReplayRoute:
     """The table loop, then the rest of the direct path, and then the full model, at first without needless writes.
 
     Each attribute is None while a shortcut is open to the run, and otherwise the reason why it is not.

@@ -50,7 +50,7 @@ from ksched.runs.recording.pod_slots import slot_warnings
 from ksched.runs.recording.probes import PROBES
 from ksched.runs.recording.recorder import Recorder, original_names, submitter_table
 from ksched.runs.recording.request_rate import RequestRate, controller_warnings
-from ksched.runs.route import Route
+from ksched.runs.route import ReplayRoute
 from ksched.runs.run_spec import Progress, RunOutput, RunSpec
 from ksched.runs.slowness import slowness_warnings
 from ksched.runs.source import Source, expected_pods, release_trace, setup_source, shapes, trace_of
@@ -115,7 +115,7 @@ def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, log: Pat
     """Take the fastest route that the run allows."""
     logged = None if log is None else "the kernel's events are logged"
     profiled = "the plugins are profiled" if profile_plugins else None
-    route = Route(not_looped=profiled, not_direct=logged, observer=logged)
+    route = ReplayRoute(not_looped=profiled, not_direct=logged, observer=logged)
 
     def attempt() -> RunOutput:
         with _fresh_setup(spec) as setup, logged_kernel(log) as kernel:
@@ -245,7 +245,7 @@ class Simulation:
     @classmethod
     def on(
         cls,
-        route: Route,
+        route: ReplayRoute,
         spec: RunSpec,
         setup: Setup | None = None,
         *,

@@ -18,7 +18,7 @@ from ksched.experiments.plan import Plan, make_plan
 from ksched.experiments.study.facts import Purpose
 from ksched.experiments.study.loading import given_experiment, is_experiment_file, load_experiment
 from ksched.experiments.study.metrics import experiment_metrics
-from ksched.experiments.study.planner import Planner
+from ksched.experiments.study.planner import StudyPlanner
 from ksched.experiments.table_replicates import SIZE_AXIS
 from ksched.report.metrics.registry import Function, Metric
 from ksched.sizing.pools.completeness import require_whole_cluster
@@ -141,7 +141,7 @@ def capacity(
     if experiment.defaults is None:
         # The search changes the nodes, so the recorded ones may be gone.
         experiment = _starting_empty(experiment) if plan.selected[0].trace["mode"] == "timestamp" else experiment
-        plan = _plan(Planner(experiment, data=data, purpose=Purpose.SIZING, metrics=functions).experiment, data)
+        plan = _plan(StudyPlanner(experiment, data=data, purpose=Purpose.SIZING, metrics=functions).experiment, data)
     return search_replays(
         plan,
         trace,

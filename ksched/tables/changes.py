@@ -12,7 +12,7 @@ import numpy as np
 
 from ksched.tables.arrays import BoolArray, IntArray
 
-Rows = list[int] | IntArray
+NodeRows = list[int] | IntArray
 """Row numbers: a list if there are few, since loops are then faster than NumPy calls."""
 
 _KEEP = 1 << 15
@@ -21,7 +21,7 @@ _FEW = 24
 """Up to this many rows are returned as a list, which is cheaper than an array."""
 
 
-def rows_where(mask: BoolArray) -> Rows:
+def rows_where(mask: BoolArray) -> NodeRows:
     """Return the rows in which ``mask`` is true."""
     rows: IntArray = mask.nonzero()[0]
     return rows if len(rows) > _FEW else rows.tolist()
@@ -67,7 +67,7 @@ class ChangeLog:
         self._start, self._end = self.position, self.position + 2 * _KEEP
         del self._rows[:]
 
-    def touched(self, position: int) -> Rows | None:
+    def touched(self, position: int) -> NodeRows | None:
         """Return the distinct rows changed after ``position``, unordered: a list if few, otherwise intp[k].
 
         None means all rows.

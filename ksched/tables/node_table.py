@@ -27,7 +27,7 @@ from ksched.objects.daemons import belongs_to_node
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION
 from ksched.tables.affinity_terms import Namespaces
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, IntArray, RowViews, StrArray, readonly
-from ksched.tables.changes import ChangeLog, Rows
+from ksched.tables.changes import ChangeLog, NodeRows
 from ksched.tables.column import NodeTableColumn
 from ksched.tables.devices import ClaimableGpus, DeviceColumns
 from ksched.tables.fork import Fork
@@ -583,7 +583,7 @@ class NodeTable:
             return None
         return self.structure, self._usage.position, self.renewed.position
 
-    def rows_with_other_pods(self, version: tuple[int, ...] | None) -> Rows | None:
+    def rows_with_other_pods(self, version: tuple[int, ...] | None) -> NodeRows | None:
         """Return the rows whose pods have changed since a :attr:`pods_version`; None if that may be any row."""
         if version is None or self.pods_version is None or version[0] != self.structure:
             return None

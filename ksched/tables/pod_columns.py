@@ -10,7 +10,7 @@ import numpy.typing as npt
 
 from ksched.tables.arrays import AnyArray, FloatArray, Int64Array, IntArray, StrArray, readonly
 from ksched.tables.own_columns import column_array, job_dtype
-from ksched.tables.pod_store import PodStore
+from ksched.tables.pod_store import PodSlots
 from ksched.tables.pod_view import PodView
 from ksched.tables.unknown_names import note
 
@@ -30,11 +30,11 @@ class PodColumns:
     __slots__ = ("_made", "_pods", "_slots", "_store")
 
     def __init__(self, pods: Iterable[PodView]) -> None:
-        store = PodStore()
+        store = PodSlots()
         store.pods = list(pods)
         self._select(store, np.arange(len(store.pods)))
 
-    def _select(self, store: PodStore, slots: IntArray) -> None:
+    def _select(self, store: PodSlots, slots: IntArray) -> None:
         """Become a view of some slots of a store."""
         self._store = store
         self._slots = slots

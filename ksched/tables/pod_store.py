@@ -19,7 +19,7 @@ _SPARE = 256
 _NO_SLOTS: IntArray = np.zeros(0, dtype=np.intp)
 
 
-class PodStore:
+class PodSlots:
     """Pods in numbered slots. A slot is never reused, so a view of some slots stays true for as long as it is kept."""
 
     def __init__(self) -> None:
@@ -45,9 +45,9 @@ class PodStore:
         """Return whether most of its pods have left, given how many have not."""
         return len(self.pods) > 2 * current + _SPARE
 
-    def only(self, slots: IntArray) -> PodStore:
+    def only(self, slots: IntArray) -> PodSlots:
         """Return a new store of some slots, which have to be ascending."""
-        store = PodStore()
+        store = PodSlots()
         store.pods = list(map(self.pods.__getitem__, slots.tolist()))
         for name, (values, filled) in self._columns.items():
             known = slots[slots < filled]
@@ -59,7 +59,7 @@ class ListedPods:
     """Gives the pods of a changing list their slots. A pod that is replaced by another view gets a new one."""
 
     def __init__(self) -> None:
-        self.store = PodStore()
+        self.store = PodSlots()
         self._slots: dict[PodView, int] = {}
 
     def slots(self, pods: Sequence[PodView]) -> IntArray:
@@ -80,7 +80,7 @@ class PlacedPods:
     """
 
     def __init__(self, table: NodeTable) -> None:
-        self.store = PodStore()
+        self.store = PodSlots()
         self.slots = _NO_SLOTS
         self.rows = _NO_SLOTS
         self._slots = array("q")

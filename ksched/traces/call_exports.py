@@ -11,14 +11,14 @@ from typing import Any
 
 from ksched.common.files import opened
 from ksched.errors import InputError
-from ksched.traces.rows import Rows
+from ksched.traces.rows import TableRows
 from ksched.traces.table_reader.table_files import rows_of
 
 _JSON = re.compile(r'[\s\[]*\{\s*"')
 _HINT = "expected a list of calls, Jaeger's /api/dependencies, or the response to a Prometheus query"
 
 
-def read_json_rows(path: Path) -> Rows | None:
+def read_json_rows(path: Path) -> TableRows | None:
     """Read a JSON file of calls; None if the file is not JSON."""
     if not path.is_file():
         return None

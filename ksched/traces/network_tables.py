@@ -19,7 +19,7 @@ from ksched.errors import InputError
 from ksched.traces import call_graph, call_samples
 from ksched.traces.call_exports import read_json_rows
 from ksched.traces.call_samples import Sample
-from ksched.traces.rows import Rows, matches
+from ksched.traces.rows import TableRows, matches
 from ksched.traces.table_reader.cells import amounts
 from ksched.traces.table_reader.header_words import words_of
 from ksched.traces.table_reader.table_files import rows_of
@@ -136,7 +136,7 @@ def read_calls(path: Path, *, sampled: float = 1.0, notify: Notify = _discard) -
     return calls
 
 
-def _match_calls(rows: Rows) -> dict[str, Taken]:
+def _match_calls(rows: TableRows) -> dict[str, Taken]:
     """Match the columns of calls, and keep one source for the requests and one for the bytes."""
     taken = _match(rows, _CALL_COLUMNS)
     if "parent" in rows and "child" in rows:  # Jaeger's `source` names the system that traced the calls
@@ -160,14 +160,14 @@ def _match_calls(rows: Rows) -> dict[str, Taken]:
     return taken
 
 
-def _is_square_of_calls(rows: Rows, taken: dict[str, Taken]) -> bool:
+def _is_square_of_calls(rows: TableRows, taken: dict[str, Taken]) -> bool:
     if "called" in taken and not taken.keys().isdisjoint(("caller", "zone", "caller_zone")):
         return False
     keys = list(rows.columns)
     return bool(keys) and any(column_key(name or "") in keys[1:] for name in rows.text(keys[0]).to_pylist())
 
 
-def _calls_of_square(rows: Rows) -> Iterator[dict[str, Any]]:
+def _calls_of_square(rows: TableRows) -> Iterator[dict[str, Any]]:
     corner, *callees = (rows.names[key] for key in rows.columns)
     callers = _required_names(rows, corner)
     for called in callees:
@@ -175,7 +175,7 @@ def _calls_of_square(rows: Rows) -> Iterator[dict[str, Any]]:
             yield {"caller": caller, "called": called, "rate": rate}
 
 
-def _calls_of_table(rows: Rows, taken: dict[str, Taken], notify: Notify) -> list[dict[str, Any]]:
+def _calls_of_table(rows: TableRows, taken: dict[str, Taken], notify: Notify) -> list[dict[str, Any]]:
     required = [("called",), (*_RATES, *_VOLUMES, "throughput")]
     # Without callers, all calls come from outside. But an unread column of names may have them.
     if any(matches(rows.text(header), r"^\pL").any() for header in _unused(rows, taken)):
@@ -212,7 +212,7 @@ class _Load(NamedTuple):
     are_counts: bool
 
 
-def _read_load(rows: Rows, taken: dict[str, Taken], times: Sequence[Taken], notify: Notify) -> _Load:
+def _read_load(rows: TableRows, taken: dict[str, Taken], times: Sequence[Taken], notify: Notify) -> _Load:
     source = next((name for name in _RATES if name in taken), None)
     volumes = [np.array(_whole_amounts(rows, taken[name], "bytes", 1), float) for name in _VOLUMES if name in taken]
     period_s = np.ones(len(rows))
@@ -250,7 +250,7 @@ def _read_load(rows: Rows, taken: dict[str, Taken], times: Sequence[Taken], noti
     return _Load(rates, sizes, source == "count")
 
 
-def _describe_bytes_alone(rows: Rows, taken: dict[str, Taken], times: Sequence[Taken]) -> WarningRecord:
+def _describe_bytes_alone(rows: TableRows, taken: dict[str, Taken], times: Sequence[Taken]) -> WarningRecord:
     """Note that the bytes stand for the requests, or warn if an ignored column may have these."""
     text = "calls: no column has the requests, so each KiB counts as one"
     for header in _unused(rows, taken, times):
@@ -266,7 +266,7 @@ def _only_responses(sizes: Array) -> dict[str, list[int | None]]:
     return {"request": [None if size is None else 0 for size in answers], "answer": answers}
 
 
-def _bytes_per_second(rows: Rows, column: str) -> Array:
+def _bytes_per_second(rows: TableRows, column: str) -> Array:
     match = _THROUGHPUT.fullmatch(column)
     assert match is not None
     prefix = (match["prefix"] or "").lower()
@@ -276,13 +276,13 @@ def _bytes_per_second(rows: Rows, column: str) -> Array:
     return _non_negative(rows, column) * factor
 
 
-def _non_negative(rows: Rows, column: str) -> Array:
+def _non_negative(rows: TableRows, column: str) -> Array:
     values = rows.numbers(column)
     rows.refuse(values < 0, column, "is negative", "write a number of at least 0")
     return values
 
 
-def _count_periods(rows: Rows, taken: dict[str, Taken], times: Sequence[Taken], notify: Notify) -> Array:
+def _count_periods(rows: TableRows, taken: dict[str, Taken], times: Sequence[Taken], notify: Notify) -> Array:
     """Return the seconds over which each row's count is spread: its own period, or else that of the table."""
     own_s = np.full(len(rows), np.nan)
     if "end" in taken:
@@ -298,11 +298,11 @@ def _count_periods(rows: Rows, taken: dict[str, Taken], times: Sequence[Taken], 
     return np.where(own_s > 0, own_s, table_s)
 
 
-def _count_times(rows: Rows, times: Sequence[Taken]) -> int:
+def _count_times(rows: TableRows, times: Sequence[Taken]) -> int:
     return len(set(_cells(rows, (time.column for time in times))))
 
 
-def _span_s(rows: Rows, time: Taken) -> float:
+def _span_s(rows: TableRows, time: Taken) -> float:
     """Return the seconds that samples cover, including the last one's interval; 0 unless their times have a unit."""
     cells = pd.Series(rows.text(time.column).unique().to_pylist())
     numbers = pd.to_numeric(cells, errors="coerce")
@@ -317,7 +317,7 @@ def _span_s(rows: Rows, time: Taken) -> float:
     return float(np.ptp(seconds) + np.median(np.diff(np.sort(seconds))))
 
 
-def _read_samples(rows: Rows, taken: dict[str, Taken], times: Sequence[Taken], load: _Load) -> Iterator[Sample]:
+def _read_samples(rows: TableRows, taken: dict[str, Taken], times: Sequence[Taken], load: _Load) -> Iterator[Sample]:
     values: dict[str, list[Any]] = {"rate": load.rates.tolist(), **load.sizes}
     values["called"] = _required_names(rows, taken["called"].column)
     for name in ("caller", "zone", "caller_zone", "called_zone", "protocol", "reporter"):
@@ -349,7 +349,7 @@ def _read_samples(rows: Rows, taken: dict[str, Taken], times: Sequence[Taken], l
         yield Sample(call, moments[row], reporter, (protocol, *labels[row]))
 
 
-def _cells(rows: Rows, headers: Iterable[str]) -> list[tuple[Any, ...]]:
+def _cells(rows: TableRows, headers: Iterable[str]) -> list[tuple[Any, ...]]:
     """Return the text of each row in some columns."""
     columns = [rows.text(header).to_pylist() for header in headers]
     return list(zip(*columns, strict=True)) or [()] * len(rows)
@@ -388,14 +388,14 @@ _Cells = Iterator[tuple[int, str, str, int | None]]
 """The row, both sites and the time of each round trip."""
 
 
-def _of_pairs(rows: Rows, taken: dict[str, Taken]) -> _Cells:
+def _of_pairs(rows: TableRows, taken: dict[str, Taken]) -> _Cells:
     sources = _required_names(rows, taken["source"].column)
     targets = _required_names(rows, taken["target"].column)
     times = _whole_amounts(rows, taken["rtt"], "ms", SECOND)
     return zip(range(len(rows)), sources, targets, times, strict=True)
 
 
-def _required_names(rows: Rows, column: str) -> list[str]:
+def _required_names(rows: TableRows, column: str) -> list[str]:
     """Read sites or services. NA is North America here, and no missing value."""
     names: list[str] = rows.text(column).to_pylist()
     for row, cell in enumerate(rows.columns[column_key(column)].to_pylist()):
@@ -405,7 +405,7 @@ def _required_names(rows: Rows, column: str) -> list[str]:
     return names
 
 
-def _of_square(rows: Rows) -> _Cells:
+def _of_square(rows: TableRows) -> _Cells:
     corner, *targets = (rows.names[key] for key in rows.columns)
     sources = _required_names(rows, corner)
     spellings = {column_key(source): source for source in sources}
@@ -418,7 +418,7 @@ def _of_square(rows: Rows) -> _Cells:
             yield row, sources[row], spellings.get(column_key(target), target), time
 
 
-def _match(rows: Rows, meanings: Sequence[Meaning]) -> dict[str, Taken]:
+def _match(rows: TableRows, meanings: Sequence[Meaning]) -> dict[str, Taken]:
     headers = [rows.names[key] for key in rows.columns]
     taken = {}
     for meaning in meanings:
@@ -428,16 +428,18 @@ def _match(rows: Rows, meanings: Sequence[Meaning]) -> dict[str, Taken]:
     return taken
 
 
-def _missing(rows: Rows, problem: str, hint: str) -> InputError:
+def _missing(rows: TableRows, problem: str, hint: str) -> InputError:
     return InputError(f"{problem}; the header is {','.join(rows.names.values()):.200}", where=rows.where, hint=hint)
 
 
-def _unused(rows: Rows, taken: dict[str, Taken], times: Sequence[Taken] = ()) -> list[str]:
+def _unused(rows: TableRows, taken: dict[str, Taken], times: Sequence[Taken] = ()) -> list[str]:
     used = {ROW_NAMES, *(column.column for column in (*taken.values(), *times))}
     return [rows.names[key] for key in rows.columns if rows.names[key] not in used]
 
 
-def _describe_columns(table: str, rows: Rows, taken: dict[str, Taken], times: Sequence[Taken] = ()) -> WarningRecord:
+def _describe_columns(
+    table: str, rows: TableRows, taken: dict[str, Taken], times: Sequence[Taken] = ()
+) -> WarningRecord:
     used = [f"{name}={column}" for name, column in taken.items()]
     used += [f"time={time.column}" for time in times]
     text = f"{table}: columns {', '.join(used)}"
@@ -446,7 +448,7 @@ def _describe_columns(table: str, rows: Rows, taken: dict[str, Taken], times: Se
     return _note(text)
 
 
-def _whole_amounts(rows: Rows, taken: Taken, usual_unit: str, factor: int) -> list[int | None]:
+def _whole_amounts(rows: TableRows, taken: Taken, usual_unit: str, factor: int) -> list[int | None]:
     """Read bytes or seconds, times a factor; None for an empty cell."""
     values, _ = amounts(rows, replace(taken, unit=taken.unit or usual_unit, has_options=False))
     rows.refuse(values < 0, taken.column, "is negative", "leave the cell empty if it is unknown")

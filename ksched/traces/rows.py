@@ -34,7 +34,7 @@ TOTALS = re.compile(
 
 
 @dataclass(frozen=True)
-class Rows:
+class TableRows:
     """The non-blank rows of a table. ``where`` is its file, or the name of a data frame in messages."""
 
     where: str
@@ -125,12 +125,12 @@ class Rows:
                 self.refuse(codes == code, name, str(error).removeprefix(f"{cell!r} "), hint)
         return values, codes
 
-    def with_columns(self, columns: Mapping[str, pa.Array]) -> Rows:
+    def with_columns(self, columns: Mapping[str, pa.Array]) -> TableRows:
         """Return the table with these columns added or replaced."""
         cells = self.columns | {column_key(name): column for name, column in columns.items()}
         return replace(self, columns=cells, names=self.names | {column_key(name): name for name in columns})
 
-    def without(self, dropped: Array, reason: str) -> Rows:
+    def without(self, dropped: Array, reason: str) -> TableRows:
         """Drop the rows of a mask, and count them under ``reason``."""
         return self.kept(np.flatnonzero(~dropped), reason) if dropped.any() else self
 
@@ -182,7 +182,7 @@ class Rows:
             raise self.fault(int(row), name, f"{self.written(int(row), name)} is implausibly large")
         return values.astype(np.int64), present
 
-    def without_totals(self, name: str, amounts: Sequence[str]) -> Rows:
+    def without_totals(self, name: str, amounts: Sequence[str]) -> TableRows:
         """Drop trailing totals rows: labelled as such in column ``name``, or holding the sums of ``amounts``."""
         keep = len(self)
         names = self.columns[column_key(name)]
@@ -192,11 +192,11 @@ class Rows:
             keep -= 1
         return self if keep == len(self) else self.kept(np.arange(keep), "totals row")
 
-    def without_labelled_totals(self) -> Rows:
+    def without_labelled_totals(self) -> TableRows:
         """Drop a file's trailing rows whose first cell is a word such as Total."""
         return self if self.lines is None or not self.columns else self.without_totals(next(iter(self.columns)), ())
 
-    def kept(self, rows: Array, reason: str) -> Rows:
+    def kept(self, rows: Array, reason: str) -> TableRows:
         """Keep the rows at these positions, and count the others under ``reason``."""
         columns = {key: column.take(pa.array(rows)) for key, column in self.columns.items()}
         left_out = self.left_out | {reason: self.left_out.get(reason, 0) + len(self) - len(rows)}
@@ -299,16 +299,16 @@ def _ends_with_sum(values: Array) -> bool:
     return bool(above > 0 and np.isclose(values[-1], above, rtol=1e-9))
 
 
-def read_csv(path: Path, required: Sequence[str], *, usual: Collection[str] = ()) -> Rows:
+def read_csv(path: Path, required: Sequence[str], *, usual: Collection[str] = ()) -> TableRows:
     """Read a non-empty CSV file with :func:`~ksched.common.csv_files.read_text` and record its checksum."""
     rows = file_rows(path, read_text(path, required, usual=usual))
     return replace(rows, has_options=False)
 
 
-def file_rows(path: Path, table: TextTable) -> Rows:
+def file_rows(path: Path, table: TextTable) -> TableRows:
     """Wrap the text of a file, which must have rows."""
     if not len(table.lines):
         refuse_values_as_header(table.names.values(), str(path))
         raise InputError("has no rows", where=str(path))
     left_out = {"blank line": table.blank_lines} if table.blank_lines else {}
-    return Rows(str(path), table.columns, table.names, table.lines, table.separator, SourceFile.of(path), left_out)
+    return TableRows(str(path), table.columns, table.names, table.lines, table.separator, SourceFile.of(path), left_out)

@@ -24,7 +24,7 @@ from unittest.mock import patch
 from ksched.cli.plugin_trial import trial_run
 from ksched.common.result_directory.layout import ResultDirectory
 from ksched.experiments import load_experiment
-from ksched.experiments.study.planner import Planner
+from ksched.experiments.study.planner import StudyPlanner
 from ksched.framework.configure import registry
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import simulate
@@ -85,7 +85,7 @@ def effects() -> bool:
     plugin = registry.find(reference, base=Path.cwd()).record
     specs = {
         WORKLOAD: trial_run(reference, plugin, {}, Path(WORKLOAD), data=None, prices={}),
-        "quickstart": Planner(load_experiment(ROOT / "experiments/quickstart/experiment.yaml")).plan().selected[0],
+        "quickstart": StudyPlanner(load_experiment(ROOT / "experiments/quickstart/experiment.yaml")).plan().selected[0],
     }
     medians = []
     for name, spec in specs.items():

@@ -16,7 +16,7 @@ import ksched
 from ksched.report import RunTables
 from ksched.report.analysis.judge import breaches
 from ksched.report.analysis.limits import risk_limits_of
-from ksched.report.analysis.measures import Record, measure
+from ksched.report.analysis.measures import PolicyRecord, measure
 
 DRAWS = 8
 COMPARISONS = 400
@@ -45,7 +45,7 @@ def main(workload, coins=3):
     bars = Counter()
     for _ in range(COMPARISONS):
         sides = zip(*(own[rng.integers(len(own))] for own in pairs), strict=True)
-        own, other = (Record({str(draw): run for draw, run in enumerate(side)}) for side in sides)
+        own, other = (PolicyRecord({str(draw): run for draw, run in enumerate(side)}) for side in sides)
         bar = next(breaches(own, other, None, limits), None)
         bars[bar.metric if bar else "none"] += 1
     print(f"{workload}: bars in {COMPARISONS} comparisons: {dict(bars)}")

@@ -21,7 +21,7 @@ from ksched.objects import parse
 from ksched.tables import NodeView, PodView
 from ksched.tables.usage_history import STEP, showing
 from ksched.testing import make_node, make_pod, make_table
-from ksched.traces.prometheus.pod_series import Owner
+from ksched.traces.prometheus.pod_series import SeriesOwner
 from ksched.traces.prometheus.queries import Queries
 from ksched.traces.prometheus.spelling import Spelling
 
@@ -64,7 +64,7 @@ def add_day(history, day, pods, containers, replicas):
     for number in range(pods):
         service = number // replicas
         revision = max(day - service % 7, 0) // 7
-        own = samples.setdefault(Owner("ReplicaSet", "default", f"s{service}"), {})
+        own = samples.setdefault(SeriesOwner("ReplicaSet", "default", f"s{service}"), {})
         for container in range(containers):
             own[f"p{number}-{revision}", f"c{container}"] = np.ones((2, DAY), np.float32)
     history.add(range(day * DAY, (day + 1) * DAY), samples)

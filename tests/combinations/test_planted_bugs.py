@@ -81,7 +81,7 @@ BUGS = {
         "work", "", "ksched.runs.direct.loop.table_jobs.TableJobs.results", report_early_ends
     ),
     "the direct path never syncs Jobs": Bug(
-        "paths", "direct gangs", "ksched.runs.direct.jobs.Jobs.catch_up", do_nothing
+        "paths", "direct gangs", "ksched.runs.direct.jobs.DirectJobs.catch_up", do_nothing
     ),
     "quota is not charged": Bug("quotas", "kueue", "ksched_plugins.shares.quota.ClusterQueue.add", do_nothing),
     "a flavor's labels are ignored": Bug(
@@ -91,7 +91,7 @@ BUGS = {
         "gangs", "gangs", "ksched.traces.replaying.pod_metadata.PodMetadata.of_many", ignore_gangs
     ),
     "a required rack is ignored": Bug(
-        "racks", "gangs required_rack", "ksched.framework.jobs.planner.Planner.chosen_fit", do_nothing
+        "racks", "gangs required_rack", "ksched.framework.jobs.planner.JobPlanner.chosen_fit", do_nothing
     ),
     "a broken gang runs on": Bug("gangs", "gangs node_churn", f"{RECOVERY}._restart_gang", do_nothing),
     "dependencies are ignored": Bug(

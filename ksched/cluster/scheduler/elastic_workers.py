@@ -8,7 +8,7 @@ from typing import Protocol
 import numpy as np
 
 from ksched.framework.jobs.plan_state import Change
-from ksched.framework.jobs.planner import Planner
+from ksched.framework.jobs.planner import JobPlanner
 from ksched.framework.jobs.states import STARTING
 from ksched.framework.jobs.store import Job
 from ksched.sim.kernel import Kernel
@@ -32,7 +32,7 @@ class ElasticWorkers:
         shrunk: The jobs of which a pod has done its work, so that another has to take its place.
     """
 
-    def __init__(self, planner: Planner, kernel: Kernel) -> None:
+    def __init__(self, planner: JobPlanner, kernel: Kernel) -> None:
         self.operator: Operator | None = None
         self.shrunk: dict[Job, None] = {}
         self._planner = planner

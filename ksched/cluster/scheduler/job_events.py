@@ -8,7 +8,7 @@ from ksched.cluster.scheduler.elastic_workers import ElasticWorkers
 from ksched.cluster.scheduler.job_reports import JobReports
 from ksched.cluster.scheduler.plan_trigger import PlanTrigger
 from ksched.cluster.scheduler.state import SchedulerState
-from ksched.framework.jobs.planner import Planner
+from ksched.framework.jobs.planner import JobPlanner
 from ksched.framework.jobs.states import ADMITTED, RUNNING, STALLED
 from ksched.framework.jobs.store import Job
 from ksched.objects import Pod
@@ -23,7 +23,7 @@ class JobEvents:
     def __init__(
         self,
         state: SchedulerState,
-        planner: Planner,
+        planner: JobPlanner,
         trigger: PlanTrigger,
         reports: JobReports,
         workers: ElasticWorkers,

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from ksched.cluster.scheduler.plan_trigger import PlanTrigger
 from ksched.cluster.scheduler.state import SchedulerState
-from ksched.framework.jobs.planner import Planner
+from ksched.framework.jobs.planner import JobPlanner
 from ksched.framework.jobs.store import Job
 from ksched.objects import Pod
 from ksched.sim.kernel import SECOND
@@ -36,7 +36,7 @@ class JobEvictions:
     """
 
     def __init__(
-        self, state: SchedulerState, planner: Planner, trigger: PlanTrigger, cancel_start: Callable[[Job], None]
+        self, state: SchedulerState, planner: JobPlanner, trigger: PlanTrigger, cancel_start: Callable[[Job], None]
     ) -> None:
         self.on_stopped: list[Callable[[PodView, str], object]] = []
         self._state = state

@@ -10,7 +10,7 @@ from ksched.cluster.scheduler.group_cycle import rejected
 from ksched.cluster.scheduler.state import SchedulerState
 from ksched.framework import Decision, JobPlan, JobTable, Outcome, Status
 from ksched.framework.jobs.held_back import HeldBackPods
-from ksched.framework.jobs.planner import Planner
+from ksched.framework.jobs.planner import JobPlanner
 from ksched.framework.jobs.store import Job
 from ksched.framework.queue.entries import Listing
 from ksched.tables import PodView
@@ -32,7 +32,7 @@ class JobEvent(NamedTuple):
 class JobReports:
     """Notifies the listeners in ``on_event``. A waiting job is reported once per reason."""
 
-    def __init__(self, state: SchedulerState, planner: Planner) -> None:
+    def __init__(self, state: SchedulerState, planner: JobPlanner) -> None:
         self.on_event: list[Callable[[JobEvent], object]] = []
         self.as_attempts = True
         """Whether a pod's first wait is also published as a failed attempt. Timed replays have a table instead."""

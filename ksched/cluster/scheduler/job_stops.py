@@ -11,7 +11,7 @@ from ksched.cluster.scheduler.plan_trigger import PLAN, PlanTrigger
 from ksched.cluster.scheduler.state import SchedulerState
 from ksched.framework.jobs.owners import Owners
 from ksched.framework.jobs.plan_state import Change
-from ksched.framework.jobs.planner import Planner
+from ksched.framework.jobs.planner import JobPlanner
 from ksched.framework.jobs.states import STALLED, STARTING
 from ksched.framework.jobs.store import Job
 from ksched.framework.queue.entries import Place, QueuedPod
@@ -29,7 +29,7 @@ class JobStops:
     def __init__(
         self,
         state: SchedulerState,
-        planner: Planner,
+        planner: JobPlanner,
         trigger: PlanTrigger,
         reports: JobReports,
         workers: ElasticWorkers,

@@ -23,7 +23,7 @@ from ksched.experiments.store import ResultStore
 from ksched.experiments.study.conduct import conduct
 from ksched.experiments.study.flags import label_of_names, unused_label
 from ksched.experiments.study.metrics import experiment_metrics, require_values
-from ksched.experiments.study.planner import Planner, to_stderr
+from ksched.experiments.study.planner import StudyPlanner, to_stderr
 from ksched.experiments.sweep import warn_of_private_changes
 from ksched.framework.configure.plugin_modules import check_no_plugin_import, unload_files
 from ksched.framework.configure.private_copy import is_isolating, without_isolation
@@ -112,7 +112,7 @@ def evaluate(
         jobs = 1
     with nullcontext() if isolate else _lending(inputs):
         experiment = inline_experiment(policies, workload, nodes, metrics, inputs, keys, _CALLER)
-        planner = Planner(experiment, data=data, metrics=functions, notify=to_stderr if progress else None)
+        planner = StudyPlanner(experiment, data=data, metrics=functions, notify=to_stderr if progress else None)
         primary = experiment_metrics(planner.experiment, functions)
         require_values(planner.plan(), primary, experiment.document.where(("primary",)))
         sweep = conduct(
@@ -145,7 +145,7 @@ def _lending(inputs: Inputs) -> Iterator[None]:
         unload_files()  # later runs must not start from what these have left
 
 
-def _warn_without_verdict(planner: Planner, plan: Plan) -> None:
+def _warn_without_verdict(planner: StudyPlanner, plan: Plan) -> None:
     if planner.notify is not None and (obstacle := why_no_verdict(plan, planner.named_metrics())):
         planner.send([warning_line(obstacle)])
 

@@ -13,7 +13,7 @@ from ksched.experiments.inline import Inputs
 from ksched.experiments.study.facts import Message, Purpose
 from ksched.experiments.study.first_replays import first_runs, whole_tables
 from ksched.experiments.study.metrics import experiment_metrics
-from ksched.experiments.study.planner import Planner, run_in_scratch
+from ksched.experiments.study.planner import StudyPlanner, run_in_scratch
 from ksched.report.analysis.primary import question_of
 from ksched.report.data.queueing import waiting_share
 from ksched.report.metrics.registry import Metric
@@ -39,14 +39,14 @@ def plan_search(
     data: Path | str | None,
     metrics: Iterable[Metric] = (),
     notify: Callable[[Message], None] | None = None,
-) -> Planner:
+) -> StudyPlanner:
     """Choose the defaults, with the first replays that they need, and return the settled planner."""
-    planner = Planner(given, data=data, purpose=Purpose.SEARCH, metrics=metrics, notify=notify)
+    planner = StudyPlanner(given, data=data, purpose=Purpose.SEARCH, metrics=metrics, notify=notify)
     planner.settle(run_in_scratch)
     return planner
 
 
-def primary_metric(planner: Planner, caller: str, option: str) -> str:
+def primary_metric(planner: StudyPlanner, caller: str, option: str) -> str:
     """Return the first metric that a report of a settled study would test, as the experiment names it."""
     experiment = planner.experiment
     if planner.study is not None and planner.study.other_goals:

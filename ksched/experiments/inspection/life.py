@@ -30,7 +30,7 @@ from ksched.experiments.inspection.stored import LifeEvent, TableRow, describe_d
 from ksched.framework import ClusterEvent, Decision, SchedulingQueue
 from ksched.framework.queue import Place
 from ksched.objects import KubeObject, Pod
-from ksched.runs.route import NOT_TRIED, Route
+from ksched.runs.route import NOT_TRIED, ReplayRoute
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import Simulation, setup_of
 from ksched.tables import PodView
@@ -137,7 +137,7 @@ def life(
 
 def _life_on_route(run: RecordedRun, spec: RunSpec, pods: Sequence[TableRow]) -> list[LifeEvent]:
     """Keep all other jobs on the direct path, if the pod was never interrupted and that reproduces the run."""
-    route = Route()
+    route = ReplayRoute()
     if len(pods) == 1 and pods[0]["outcome"] in _UNINTERRUPTED:
         with suppress(InputError):
             return route.follow(lambda: _simulated_life(run, spec, pods, route))
@@ -156,7 +156,7 @@ def _last_event_us(pod: TableRow, run_end_us: int) -> int:
     return max(recorded_us + _AFTERMATH_US, run_end_us)
 
 
-def _simulated_life(run: RecordedRun, spec: RunSpec, pods: Sequence[TableRow], route: Route) -> list[LifeEvent]:
+def _simulated_life(run: RecordedRun, spec: RunSpec, pods: Sequence[TableRow], route: ReplayRoute) -> list[LifeEvent]:
     """Re-simulate up to the end of ``pods``. Raises InputError if decisions or the pods' times differ by then."""
     times = {pod[column] for pod in pods for column in _TIMES if pod.get(column) is not None}
     run_end_us = run.facts["t_end_us"]

@@ -21,7 +21,7 @@ from ksched.framework.explain.explanation import Explanation
 from ksched.framework.explain.twin import twin
 from ksched.framework.protocols import is_shipped
 from ksched.runs.direct.omitted import NeedsFullModel, unguarded_pod, watching_for_handovers
-from ksched.runs.route import Route
+from ksched.runs.route import ReplayRoute
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import Simulation
 from ksched.tables import NodeTable, PodView
@@ -97,7 +97,7 @@ class LoopAnswers:
     def replay(self, spec: RunSpec) -> None:
         """Collect them from a replay that records no decisions, and ends with the last of them."""
         with suppress(NeedsFullModel), rare_collections(), ignoring_division_by_zero, watching_for_handovers():
-            simulation = Simulation.on(Route(not_looped=None), spec.recording("none"), takes_samples=False)
+            simulation = Simulation.on(ReplayRoute(not_looped=None), spec.recording("none"), takes_samples=False)
             with closing(simulation.cluster) as cluster, simulation.resumed():
                 if simulation.loop is not None:
                     self.watch(simulation)

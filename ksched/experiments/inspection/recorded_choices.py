@@ -32,7 +32,7 @@ from ksched.experiments.inspection.specs import spec_of
 from ksched.framework import Decision
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.runs.direct.omitted import LeavesTableLoop
-from ksched.runs.route import NOT_TRIED, Route
+from ksched.runs.route import NOT_TRIED, ReplayRoute
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import IN_TABLE_LOOP, Simulation
 
@@ -307,7 +307,7 @@ def recall(
         return run
     rebuilt = run.spec or spec_of(run, experiment=experiment, data=data)
     run = replace(run, spec=rebuilt)
-    route = Route(not_looped=None if took_table_loop(run) else NOT_TRIED)
+    route = ReplayRoute(not_looped=None if took_table_loop(run) else NOT_TRIED)
     with rare_collections(), ignoring_division_by_zero:
         table = route.follow(lambda: _decisions(run, Simulation.on(route, with_decisions(rebuilt)), until_us, watch))
     return replace(run, recalled=table)

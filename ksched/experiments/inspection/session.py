@@ -35,7 +35,7 @@ from ksched.framework.explain.twin import with_args, with_plugin, with_weights
 from ksched.runs.direct.cluster import DirectCluster
 from ksched.runs.direct.omitted import NeedsFullModel
 from ksched.runs.policies import ClusterTraits, complete
-from ksched.runs.route import Route
+from ksched.runs.route import ReplayRoute
 from ksched.runs.run_spec import RunOutput, RunSpec
 from ksched.runs.simulation import Simulation
 from ksched.tables import PodView
@@ -73,7 +73,7 @@ class RunSession:
         self._warned: set[str] = set()
         self._recorded = recorded
         self._offset_ns = 0 if recorded is None else recorded.offset_us * 1000
-        self._route = Route()
+        self._route = ReplayRoute()
         self._route.follow(self._begin)
 
     def _begin_at(self, position: int) -> None:

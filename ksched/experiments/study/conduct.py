@@ -16,7 +16,7 @@ from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.plan import Plan
 from ksched.experiments.repetitions import EarlierRuns
 from ksched.experiments.study.facts import Message
-from ksched.experiments.study.planner import Planner, run_in_scratch
+from ksched.experiments.study.planner import StudyPlanner, run_in_scratch
 from ksched.experiments.study.running import run_plan
 from ksched.experiments.sweep import Sweep
 from ksched.question import WAITS
@@ -27,7 +27,7 @@ _LONG_WAIT_S = 1800
 
 
 def conduct(
-    planner: Planner,
+    planner: StudyPlanner,
     directory: Path | None,
     *,
     only: Iterable[str] = (),
@@ -69,7 +69,7 @@ def conduct(
     return sweep
 
 
-def _runner(planner: Planner, directory: Path | None, options: dict[str, Any]) -> Callable[..., Sweep]:
+def _runner(planner: StudyPlanner, directory: Path | None, options: dict[str, Any]) -> Callable[..., Sweep]:
     """Return the function that runs a plan, after it has said why finished runs are repeated."""
     if directory is None:
         return partial(run_in_scratch, **options)
@@ -82,7 +82,7 @@ def _runner(planner: Planner, directory: Path | None, options: dict[str, Any]) -
     return run
 
 
-def _try_requests(planner: Planner, run: RunPlan, workers: int) -> None:
+def _try_requests(planner: StudyPlanner, run: RunPlan, workers: int) -> None:
     """Replay the baseline and the policies that set requests once, and send what they saved and risked.
 
     A policy that could not act is thus reported before the other runs.
@@ -131,7 +131,7 @@ def _long_wait(given: Experiment, runs: int, seconds: float) -> list[Message]:
     return [f"{wait}; {once} and {no_rival} need fewer, and --executor dask://HOST:PORT uses more machines"]
 
 
-def _preview(planner: Planner, run: RunPlan) -> None:
+def _preview(planner: StudyPlanner, run: RunPlan) -> None:
     """Replay the trace itself under every policy, and send its values before the runs that only test them."""
     study = planner.study
     if study is None or not study.question.metrics or study.question.topic is WAITS:

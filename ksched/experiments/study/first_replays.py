@@ -22,7 +22,7 @@ from ksched.report.analysis.diagnosis import suspensions, workload_profile
 from ksched.report.analysis.grid import Grid, baseline_of
 from ksched.report.analysis.judge import harmed_services
 from ksched.report.analysis.limits import risk_limits_of
-from ksched.report.analysis.measures import Record, measure
+from ksched.report.analysis.measures import PolicyRecord, measure
 from ksched.report.analysis.periods import period_waits
 from ksched.report.analysis.risks import overload_of, risks_of
 from ksched.report.answer.service_sentences import harm_text, no_loss
@@ -248,7 +248,7 @@ def describe_values(replays: list[RunTables], metric: Metric, part: str) -> str:
 def describe_first_saving(replays: list[RunTables], metric: Metric, part: str) -> str:
     """Give each policy's value, and the service that loses most. The first replay is the baseline's."""
     limits = risk_limits_of(replays[0].run)
-    baseline, *others = (Record({"": measure(replay, limits)}) for replay in replays)
+    baseline, *others = (PolicyRecord({"": measure(replay, limits)}) for replay in replays)
     harms = [harm for own in others for harm in harmed_services(own, baseline, limits) if harm.is_notable]
     risks = [risks_of(replay) for replay in replays[1:]]
     highest = {name: max((one.get(name, 0.0) for one in risks), default=0.0) for name in risks_of(replays[0])}

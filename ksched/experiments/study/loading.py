@@ -30,7 +30,7 @@ from ksched.experiments.study.conduct import conduct
 from ksched.experiments.study.facts import Purpose
 from ksched.experiments.study.flags import FIRST_LINE, TraceStudy, experiment_of_trace
 from ksched.experiments.study.overrides import Overridden
-from ksched.experiments.study.planner import Planner, run_in_scratch, to_stderr
+from ksched.experiments.study.planner import StudyPlanner, run_in_scratch, to_stderr
 from ksched.experiments.sweep import Sweep, default_output, warn_of_private_changes
 from ksched.experiments.workloads import Workloads
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
@@ -55,7 +55,7 @@ def load_experiment(
             raise InputError("'replicate' cannot be combined with 'study'", hint="use TraceStudy(draws=...)")
         study = TraceStudy(draws=None if replicate is True else replicate)
     path = Path(path)
-    planner = Planner(given_experiment(path, study, data), data=data, purpose=purpose_of(path, study))
+    planner = StudyPlanner(given_experiment(path, study, data), data=data, purpose=purpose_of(path, study))
     if is_experiment_file(path, study):
         planner.settle_runs(run_in_scratch)
     return planner.experiment
@@ -93,7 +93,7 @@ def _load_all_code(experiment: Experiment, data: Path | None) -> None:
     if "tune" in experiment.document.data:
         require_consent("whatever the arguments under `tune` choose")
     experiment_metrics(experiment)
-    Planner(experiment, data=data).plan()
+    StudyPlanner(experiment, data=data).plan()
 
 
 def _refuse_table(file: Path) -> None:
@@ -170,7 +170,7 @@ def run_experiment(
     else:
         given = given_experiment(Path(experiment), data=data)
         purpose = purpose_of(Path(experiment))
-    planner = Planner(given, data=data, purpose=purpose, many=many, notify=to_stderr if progress else None)
+    planner = StudyPlanner(given, data=data, purpose=purpose, many=many, notify=to_stderr if progress else None)
     directory = Path(output or default_output(given.name))
     sweep = conduct(
         planner, directory, only=only, jobs=jobs, executor=executor, progress=progress, profile_plugins=profile_plugins

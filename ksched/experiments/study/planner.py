@@ -48,7 +48,7 @@ class _NotStored(Exception):
     """A first replay has not been made yet."""
 
 
-class Planner:
+class StudyPlanner:
     """Plans one experiment. With ``defaults: fixed``, there is nothing to resolve or to settle.
 
     Args:
@@ -93,9 +93,9 @@ class Planner:
         if given.defaults != "fixed":
             from ksched.experiments.study.defaults.per_workload import choose_models
             from ksched.experiments.study.defaults.policies import with_given_roles
-            from ksched.experiments.study.request import Request
+            from ksched.experiments.study.request import StudyRequest
 
-            self._request = with_given_roles(Request(given, self._workloads, purpose, self._metrics))
+            self._request = with_given_roles(StudyRequest(given, self._workloads, purpose, self._metrics))
             self._model = choose_models(given, self._workloads)
             self._resolve()
 

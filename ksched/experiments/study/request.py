@@ -37,7 +37,7 @@ _MIN_WARM_UP_H = 6
 """An autoscaler needs some hours to remove the spare nodes of a recorded cluster."""
 
 
-class Request:
+class StudyRequest:
     """An experiment whose defaults are to be chosen, and what its keys name. All of it is read once.
 
     Attributes:
@@ -76,7 +76,7 @@ class Request:
         self.baseline = ""
         self._subjects = list(self.policies)
 
-    def with_roles(self, baseline: str, subjects: Iterable[str] | None = None) -> Request:
+    def with_roles(self, baseline: str, subjects: Iterable[str] | None = None) -> StudyRequest:
         """Return a copy with a baseline, and with the policies that may be under study."""
         chosen = copy(self)
         chosen.baseline = baseline

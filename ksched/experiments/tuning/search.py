@@ -21,7 +21,7 @@ from optuna.distributions import BaseDistribution, CategoricalDistribution, Floa
 from ksched.experiments.tune_keys import SearchedArgument, TuneKeys
 from ksched.report.analysis.judge import Breach, Gap, Shortfall, judge
 from ksched.report.analysis.limits import NO_LIMITS, Limits
-from ksched.report.analysis.measures import Record
+from ksched.report.analysis.measures import PolicyRecord
 from ksched.report.metrics.registry import Metric
 
 _DIGITS = 4
@@ -38,7 +38,7 @@ class Trial:
     number: int
     values: dict[str, Any]
     differences: tuple[float, ...]
-    records: Mapping[str, Record] = field(default_factory=dict, repr=False)
+    records: Mapping[str, PolicyRecord] = field(default_factory=dict, repr=False)
     gap: Gap | None = None
 
     @property

@@ -26,7 +26,7 @@ from ksched.experiments.store import ResultStore, update_dataset
 from ksched.experiments.study.facts import Message, Purpose
 from ksched.experiments.study.loading import given_experiment
 from ksched.experiments.study.metrics import experiment_metrics, goal_of, limits_of_plan, require_values
-from ksched.experiments.study.planner import Planner, run_in_scratch
+from ksched.experiments.study.planner import StudyPlanner, run_in_scratch
 from ksched.experiments.study.running import run_plan
 from ksched.experiments.sweep import Sweep, create_store, default_output
 from ksched.experiments.tune_keys import TuneKeys
@@ -200,7 +200,7 @@ class _Tuning:
         self.metrics, self.goals = _goals(experiment, self.keys)
         self._messages: list[Message] = []
         self._defaults = experiment.defaults
-        self._planner = Planner(experiment, data=data, notify=self._messages.append)
+        self._planner = StudyPlanner(experiment, data=data, notify=self._messages.append)
         self.policy = searched_policy(self._planner.experiment)
         self._planner.settle(partial(run_in_scratch, jobs=jobs))
         self.experiment = self._planner.experiment
@@ -307,7 +307,7 @@ class _Tuning:
         training = with_candidates(self.experiment, self.policy, candidates, training=True)
         if self._planner.study is not None:  # the training traces get their defaults too
             unresolved = replace(training, defaults=self._defaults)
-            training = Planner(unresolved, data=self.data, purpose=Purpose.SEARCH).experiment
+            training = StudyPlanner(unresolved, data=self.data, purpose=Purpose.SEARCH).experiment
         return make_plan(training, data=self.data, many=many, only_draws=True)
 
     def _evaluate(self, asked: Sequence[tuple[int, dict[str, Any]]], executor: Executor) -> list[Trial]:

@@ -7,7 +7,7 @@ from collections.abc import Hashable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from ksched.features.right_sizing.objections import Objection
-from ksched.features.right_sizing.safeguards import Decision, Safeguards
+from ksched.features.right_sizing.safeguards import Safeguards, SizingDecision
 from ksched.features.right_sizing.templates import resources_by_container
 from ksched.framework.extensions.requests import Sizes, ask_requests, with_requests
 from ksched.framework.plugin_record import PluginRecord
@@ -98,13 +98,13 @@ class Sizer:
         self.objections[pod.job] = decision.objections
         return decision.sizes
 
-    def ask(self, submitted: PodView, safeguards: Safeguards, counts: Counter[tuple[str, str]]) -> Decision:
+    def ask(self, submitted: PodView, safeguards: Safeguards, counts: Counter[tuple[str, str]]) -> SizingDecision:
         """Ask the plugins for a pod's requests, and add what they did to the ``counts``."""
         owner = self.owner(submitted)
         spec = submitted.info.spec
         named = _with_owner(submitted, owner)
         wanted: Sizes = {}
-        decision = Decision({}, [])
+        decision = SizingDecision({}, [])
         for plugin in self.plugins.get(named.scheduler_name, ()):
             pod = named
             if decision.sizes:

@@ -11,7 +11,7 @@ import pyarrow as pa
 
 from ksched.features.right_sizing.admission import Sizer
 from ksched.features.right_sizing.objections import Effect, Objection, share_of_cluster
-from ksched.features.right_sizing.safeguards import Decision, Safeguards
+from ksched.features.right_sizing.safeguards import Safeguards, SizingDecision
 from ksched.features.right_sizing.templates import ROLLING_KINDS, Template, last_nodes, resources_by_container
 from ksched.objects import CPU, MEMORY, Node, allocatable_amounts
 from ksched.objects.resources import container_requests, is_sidecar, lasting_containers
@@ -73,7 +73,7 @@ def _capacity(trace: Trace) -> Counter[str]:
 
 
 def _rehearse(
-    setup: Setup, safeguards: Safeguards, decisions: Mapping[ServiceId, Decision], capacity: Mapping[str, int]
+    setup: Setup, safeguards: Safeguards, decisions: Mapping[ServiceId, SizingDecision], capacity: Mapping[str, int]
 ) -> dict[ServiceId, Objection]:
     """Rehearse the patches against which nothing else speaks, in the order of their files."""
     trace = setup.trace()
@@ -121,7 +121,7 @@ def _as_today(pod: PodView, template: Template | None) -> PodView:
     return PodView(pod.pod.replaced(spec=spec))
 
 
-def _rows(sizer: Sizer, safeguards: Safeguards, pod: PodView, decision: Decision) -> Iterator[dict[str, Any]]:
+def _rows(sizer: Sizer, safeguards: Safeguards, pod: PodView, decision: SizingDecision) -> Iterator[dict[str, Any]]:
     owner = sizer.owner(pod)
     template = safeguards.templates.get(owner.identity)
     if template is not None:

@@ -38,7 +38,7 @@ _ENDLESS = np.iinfo(np.int64).max
 _NANO_PER_MILLI = 10**6
 
 
-class Decision(NamedTuple):
+class SizingDecision(NamedTuple):
     """The requests that may change, and the objections to these and to the others.
 
     ``wanted`` also has the requests that were withheld or refused.
@@ -168,7 +168,7 @@ class Safeguards:
             fresh._evidence = self._evidence
         return fresh
 
-    def decide(self, owner: RecordedOwner, spec: PodSpec, wanted: Sizes) -> Decision:
+    def decide(self, owner: RecordedOwner, spec: PodSpec, wanted: Sizes) -> SizingDecision:
         """Allow those of the ``wanted`` requests of a pod that can be shown to be safe, and give the reasons."""
         objections = list(self.fixed_requests(owner, spec))
         bounded = self._bounded(owner.namespace, spec, _unopposed(wanted, objections))
@@ -183,7 +183,7 @@ class Safeguards:
         objections += admitted.objections
         if template is not None and admitted.sizes:
             objections += against_patch(self._trace, template, admitted.sizes)
-        return Decision(admitted.sizes, objections, bounded.sizes)
+        return SizingDecision(admitted.sizes, objections, bounded.sizes)
 
     def admissible_alone(self, owner: RecordedOwner, spec: PodSpec, sizes: Sizes) -> list[str]:
         """List the resources whose changes Kubernetes admits without those of the other, beside all decided ones."""
@@ -235,7 +235,7 @@ class Safeguards:
 
     # -- admission ------------------------------------------------------------------------------------------
 
-    def _bounded(self, namespace: str, spec: PodSpec, wanted: Sizes) -> Decision:
+    def _bounded(self, namespace: str, spec: PodSpec, wanted: Sizes) -> SizingDecision:
         """Keep requests between the least that the LimitRanges allow and the containers' limits."""
         limits = {container.name: amounts(container.resources.limits) for container in lasting_containers(spec)}
         sizes = {}
@@ -250,7 +250,7 @@ class Safeguards:
             if 0 < limit < amount:
                 text = f"the limit caps {resource}, which would be {rounded_up(resource, amount)}"
                 objections.append(Objection("above-limit", Effect.NOTE, text, name, resource))
-        return Decision(within_limits(spec, sizes), objections)
+        return SizingDecision(within_limits(spec, sizes), objections)
 
     def _least(self, namespace: str, resource: str, limit: int) -> int:
         least = 0
@@ -264,29 +264,29 @@ class Safeguards:
                     least = max(least, grains * GRAINS[resource])
         return least
 
-    def _admit(self, owner: RecordedOwner, spec: PodSpec, sizes: Sizes) -> Decision:
+    def _admit(self, owner: RecordedOwner, spec: PodSpec, sizes: Sizes) -> SizingDecision:
         """Allow all changes, or else those of one resource, and reserve what they add to the quotas."""
         if not sizes:
-            return Decision({}, [])
+            return SizingDecision({}, [])
         sizes, objections, _ = self._within_quotas(owner, sizes)
         if refusal := self._refusal(owner, spec, sizes):
             text = f"left alone, since {refusal}"
             admissible = self.admissible_alone(owner, spec, sizes)
             if not admissible:
-                return Decision({}, [Objection("refused", Effect.KEEP, text)])
+                return SizingDecision({}, [Objection("refused", Effect.KEEP, text)])
             sizes = _of_resource(sizes, admissible[0])
             (kept,) = set(RESOURCES) - {admissible[0]}
             objections.append(Objection("refused", Effect.KEEP, f"{kept} {text}", resource=kept))
         if template := self.templates.get(owner.identity):
             for peak in self._quota_peaks(owner.namespace):
                 peak.charge(template, sizes)
-        return Decision(sizes, objections)
+        return SizingDecision(sizes, objections)
 
-    def _within_quotas(self, owner: RecordedOwner, sizes: Sizes) -> Decision:
+    def _within_quotas(self, owner: RecordedOwner, sizes: Sizes) -> SizingDecision:
         """Cap each increase at what the quotas hold at their recorded peaks, if they hold any of it."""
         template = self.templates.get(owner.identity)
         if template is None:
-            return Decision(sizes, [])
+            return SizingDecision(sizes, [])
         objections = []
         for peak in self._quota_peaks(owner.namespace):
             for resource in RESOURCES:
@@ -297,7 +297,7 @@ class Safeguards:
                     text = f"the quota {peak.quota.name} caps {resource}, which would be {amount}"
                     objections.append(Objection("above-quota", Effect.NOTE, text, *key))
                 sizes = {**sizes, **capped}
-        return Decision(sizes, objections)
+        return SizingDecision(sizes, objections)
 
     def _refusal(self, owner: RecordedOwner, spec: PodSpec, sizes: Sizes) -> str:
         if not any(self._admission.every(kind.PLURAL, owner.namespace) for kind in (LimitRange, ResourceQuota)):

@@ -18,7 +18,7 @@ from ksched.features.right_sizing.stored_advice import UNITS, Advice
 from ksched.objects.resources import CPU, MEMORY
 from ksched.report.analysis.judge import Breach, Gap, breaches, harmed_services, judge
 from ksched.report.analysis.limits import Limits, risk_limits_of
-from ksched.report.analysis.measures import Record, Records
+from ksched.report.analysis.measures import PolicyRecord, Records
 from ksched.report.analysis.risks import Harm
 from ksched.report.answer.service_sentences import harm_text
 from ksched.report.data.occupancy import mean_capacity, measured_us
@@ -44,8 +44,8 @@ class Trial(NamedTuple):
     when: str
     runs: Sequence[RunTables]
     baselines: Sequence[RunTables]
-    record: Record
-    baseline_record: Record
+    record: PolicyRecord
+    baseline_record: PolicyRecord
     limits: Limits
 
     @classmethod

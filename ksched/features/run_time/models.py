@@ -20,7 +20,7 @@ from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF, ScalingCu
 from ksched.objects.wellknown import APP_LABEL, GANG_MIN, MODEL
 from ksched.traces.replaying.pod_templates import pods_of, with_annotations
 from ksched.traces.replaying.replay import Arrival, Replay
-from ksched.traces.rows import Rows, read_csv
+from ksched.traces.rows import TableRows, read_csv
 from ksched.traces.trace import Trace, column
 
 SPEED: Final = "speed"
@@ -90,7 +90,7 @@ def _node_value(node: Machine, key: str) -> str | None:
     return node.node.metadata.labels.get(key)
 
 
-def _condition(rows: Rows, key: str) -> str:
+def _condition(rows: TableRows, key: str) -> str:
     """Resolve a column name to the attribute it matches. Only label names are case-sensitive."""
     written = rows.names[key]
     if key in (GPU_MODEL, *OF_POD):
@@ -104,7 +104,7 @@ def _condition(rows: Rows, key: str) -> str:
     )
 
 
-def _read(rows: Rows) -> list[tuple[dict[str, str], float]]:
+def _read(rows: TableRows) -> list[tuple[dict[str, str], float]]:
     speeds = rows.numbers(SPEED)
     for row, speed in enumerate(speeds):
         if not speed > 0:

@@ -19,14 +19,14 @@ from ksched.framework.protocols import PreFilterResult
 from ksched.framework.status import Code, Status
 from ksched.tables import NodeTable, PodView
 from ksched.tables.arrays import AnyArray, BoolArray, Int32Array, IntArray
-from ksched.tables.changes import Rows
+from ksched.tables.changes import NodeRows
 
 if TYPE_CHECKING:
     from ksched.framework.decide.columns import FilterColumn
     from ksched.framework.decide.plain import Evaluation
     from ksched.framework.decide.score_part import ScorePart
 
-Answer = Status | PreFilterResult | None
+PreFilterAnswer = Status | PreFilterResult | None
 CallArgs: TypeAlias = tuple[Cycle, PodView]
 """The first two arguments of a plugin's methods: the cycle, and the pod as the plugin may see it."""
 
@@ -44,7 +44,7 @@ class PreFilterOutcome:
     narrowing: tuple[str, ...] = ()
 
 
-def merge(answers: Iterable[tuple[PluginRecord, Answer]]) -> PreFilterOutcome:
+def merge(answers: Iterable[tuple[PluginRecord, PreFilterAnswer]]) -> PreFilterOutcome:
     """Merge (plugin, answer) pairs in profile order (upstream: frameworkImpl.RunPreFilterPlugins, v1.30).
 
     "Unschedulable" is recorded and later plugins still run; "UnschedulableAndUnresolvable" stops the loop. ``answers``
@@ -216,7 +216,7 @@ class Placed:
     row: int
     scored: Scored
     """It may include rejected nodes, whose totals are minus infinity."""
-    best: Rows
+    best: NodeRows
     """The positions in ``scored`` of the highest total."""
     nodes_by_verdict: Mapping[int, int] | None = None
     """The number of evaluated nodes per verdict; None unless the decision is to be explained."""
@@ -239,7 +239,7 @@ class Rejected:
     """Where a template's entry has left no node: the filters after its own that rejected any, if that is known."""
 
 
-BreakTie: TypeAlias = Callable[[IntArray, Cycle, Rows], int]
+BreakTie: TypeAlias = Callable[[IntArray, Cycle, NodeRows], int]
 """Returns one of some rows, given the positions of those that are equally good."""
 
 

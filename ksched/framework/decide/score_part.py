@@ -16,7 +16,7 @@ from ksched.framework.normalizers import Normalizer
 from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import NodeView
 from ksched.tables.arrays import AnyArray, IntArray
-from ksched.tables.changes import Rows
+from ksched.tables.changes import NodeRows
 
 _UNSET: Any = object()
 
@@ -65,7 +65,7 @@ class ScorePart:
         """Whether a node's score may depend on the raw scores of other nodes."""
         return self._normalizer is not None or self._normalizes_itself
 
-    def refresh(self, changed: Rows | None, rows: IntArray) -> bool:
+    def refresh(self, changed: NodeRows | None, rows: IntArray) -> bool:
         """Bring the scores of ``rows``, all that pass the filters, up to date.
 
         Since the last call raw scores changed only in ``changed``, a part of them (None: anywhere). Returns True if

@@ -20,7 +20,7 @@ from ksched.framework.decide.score_part import ScorePart
 from ksched.framework.decide.verdicts import PASSES, Verdicts
 from ksched.tables import IMAGES, NODE, USAGE, NodeView
 from ksched.tables.arrays import AnyArray, FloatArray, Int32Array, IntArray
-from ksched.tables.changes import Rows, rows_where
+from ksched.tables.changes import NodeRows, rows_where
 
 if TYPE_CHECKING:
     from ksched.framework.decide.signature_entry import SignatureEntry
@@ -91,7 +91,7 @@ class StateTotals:
         self._unchecked = self._exceptions.count(_UNCHECKED)
         self._streak = 0
         self._top = REJECTED
-        self._tied: Rows = []
+        self._tied: NodeRows = []
         """The scored rows with the highest total, ``_top``, ascending; empty while they are unknown."""
         self._unscored: list[int] | None = []
         """Rows that include all that are UNSCORED; None if those may be any."""
@@ -188,7 +188,7 @@ class StateTotals:
         self.totals[rows] = np.where(first, REJECTED, UNSCORED)
         self._tied, self._unscored = [], None
 
-    def _dynamic_verdicts(self, rows: Rows) -> AnyArray:
+    def _dynamic_verdicts(self, rows: NodeRows) -> AnyArray:
         first = None
         for column in self._filters:
             codes = column.results(rows)
@@ -199,7 +199,7 @@ class StateTotals:
 
     # -- scoring --------------------------------------------------------------------------------------------
 
-    def best(self, *, needs_scores: bool) -> Rows:
+    def best(self, *, needs_scores: bool) -> NodeRows:
         """Score the nodes that need it, and return the feasible rows with the highest total, ascending.
 
         Without ``needs_scores``, the only feasible node stays UNSCORED. The result is valid until the next refresh.
@@ -227,7 +227,7 @@ class StateTotals:
     def _has_one_feasible_node(self) -> bool:
         return len(self.first) == 1 or np.count_nonzero(self.first) == len(self.first) - 1
 
-    def _sum(self, rows: Rows, *, lists_scores: bool = False) -> AnyArray:
+    def _sum(self, rows: NodeRows, *, lists_scores: bool = False) -> AnyArray:
         totals = np.full(len(rows), self._constant, dtype=self._sum_type)
         for part in self._dynamic:
             raw = part.column.results(rows)
@@ -242,7 +242,7 @@ class StateTotals:
             raise NoLongerValid
         return totals
 
-    def _score(self, rows: Rows, needs_scores: bool) -> None:
+    def _score(self, rows: NodeRows, needs_scores: bool) -> None:
         if self._unchecked:
             self._check_static(rows if isinstance(rows, list) else rows.tolist())
         totals = self._sum(rows, lists_scores=not isinstance(rows, list))

@@ -15,7 +15,7 @@ from ksched.framework.jobs.basis import PATIENCE
 from ksched.framework.jobs.node_limits import NodeLimits, PlannedNodes
 from ksched.framework.jobs.plan import JobPlan
 from ksched.framework.jobs.plan_state import Change
-from ksched.framework.jobs.planner import Planner
+from ksched.framework.jobs.planner import JobPlanner
 from ksched.framework.jobs.states import STARTING
 from ksched.framework.jobs.store import Job, Start
 from ksched.tables import PodView
@@ -34,7 +34,7 @@ class _Places(Enum):
 class Confinement:
     """The ``limits`` of the pods that are being admitted, by uid. The filter PlannedNodes reads them."""
 
-    def __init__(self, planner: Planner, frameworks: Sequence[Framework]) -> None:
+    def __init__(self, planner: JobPlanner, frameworks: Sequence[Framework]) -> None:
         self._planner = planner
         self._capacity = planner.capacity
         self.limits: dict[str, NodeLimits] = {}

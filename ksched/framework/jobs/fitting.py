@@ -182,7 +182,7 @@ def undo_change(plan: PlanState, row: int) -> None:
 def _search(
     plan: PlanState, job: Job, request: _Request, kept: Placement, stays: bool, chosen_fit: Fit | None
 ) -> tuple[list[int], list[int]] | str:
-    """Return ``Planner.place`` for the pods beyond the ``kept`` ones. Unless the job ``stays``, its pods stop."""
+    """Return ``JobPlanner.place`` for the pods beyond the ``kept`` ones. Unless the job ``stays``, its pods stop."""
     planner = plan.planner
     room = planner.room
     shapes = job.shapes_at(request.most)[len(kept.rows) :]

@@ -28,7 +28,7 @@ _LOG_LONGEST = math.log1p(LONGEST_S)
 _PRIORITY_SCALE = 1000
 
 
-class Choice(NamedTuple):
+class JobObservation(NamedTuple):
     """An observation, its valid actions, and the rows of the job table that fill the first slots."""
 
     state: dict[str, Float32Array]
@@ -110,7 +110,7 @@ class JobChooser:
         """
         raise NotImplementedError
 
-    def _next_action(self, choice: Choice, jobs: JobTable) -> int | None:
+    def _next_action(self, choice: JobObservation, jobs: JobTable) -> int | None:
         """Return a valid action that starts a job, or None to wait."""
         action = self.choose(choice.state, choice.mask)
         if np.ndim(action) or np.asarray(action).dtype.kind not in "iu" or not is_valid(action, choice.mask):
@@ -153,7 +153,7 @@ class JobChooser:
     def _observes_nodes(self) -> bool:
         return bool(self.extra_observations)
 
-    def _with_nodes(self, choice: Choice, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> Choice:
+    def _with_nodes(self, choice: JobObservation, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> JobObservation:
         """Add the extra observations."""
         if self.extra_observations:
             observer = NodeObserver(plan, jobs, nodes, self.node_slots)
@@ -161,7 +161,7 @@ class JobChooser:
                 choice.state[extra.key] = observer.extra(extra, choice.rows, self.window)
         return choice
 
-    def _start(self, plan: JobPlan, choice: Choice, action: int) -> bool:
+    def _start(self, plan: JobPlan, choice: JobObservation, action: int) -> bool:
         return plan.start(choice.row_of(action))
 
     def _state_of(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> dict[str, Float32Array]:
@@ -203,7 +203,7 @@ class JobNodeChooser(JobChooser):
     def _observes_nodes(self) -> bool:
         return True
 
-    def _with_nodes(self, choice: Choice, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> Choice:
+    def _with_nodes(self, choice: JobObservation, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> JobObservation:
         """Add the state of the nodes, and turn the mask of jobs into one of pairs."""
         choice = super()._with_nodes(choice, plan, jobs, nodes)
         observer = NodeObserver(plan, jobs, nodes, self.node_slots)
@@ -216,9 +216,11 @@ class JobNodeChooser(JobChooser):
             pairs[slot, feasible] = True
             if not feasible:
                 rejected.append(row)
-        return Choice(choice.state, np.append(pairs, choice.mask[-1]), choice.rows, observer.node_slots, rejected)
+        return JobObservation(
+            choice.state, np.append(pairs, choice.mask[-1]), choice.rows, observer.node_slots, rejected
+        )
 
-    def _start(self, plan: JobPlan, choice: Choice, action: int) -> bool:
+    def _start(self, plan: JobPlan, choice: JobObservation, action: int) -> bool:
         row = choice.row_of(action)
         node = action % choice.actions_per_job
         room = plan.room(row)
@@ -269,7 +271,7 @@ class _Observer:
         else:
             columns[6] = 0.5
 
-    def choice(self, rows: IntArray, fits: BoolArray, window: int) -> Choice:
+    def choice(self, rows: IntArray, fits: BoolArray, window: int) -> JobObservation:
         """Observe the waiting ``rows``."""
         sizes, waiting = self._sizes, len(rows)
         if waiting > window:
@@ -289,4 +291,4 @@ class _Observer:
         free = [max(1 - used, 0) for used in self._columns[3:6].dot(sizes).tolist()]
         next_end = min(math.log1p(min(ends, default=math.inf)) / _LOG_LONGEST, 1)
         cluster = np.array([*free, waiting / (waiting + window), next_end], np.float32)
-        return Choice({"cluster": cluster, "jobs": table}, mask, rows)
+        return JobObservation({"cluster": cluster, "jobs": table}, mask, rows)

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 AWAITS_TURN = "waiting for free capacity or for its turn"
 
 
-class Planner(PlanBasis):
+class JobPlanner(PlanBasis):
     """Asks for plans, and remembers what the last one has promised."""
 
     def __init__(self, framework: Framework) -> None:

@@ -31,7 +31,7 @@ from ksched.report.analysis.periods import PeriodWaits, period_waits
 from ksched.report.analysis.unmeasured import Overall, over_all_jobs
 from ksched.report.data.column_arrays import Arrays, columns_of
 from ksched.report.data.counting import arrival_window
-from ksched.report.data.job_classes import Rows
+from ksched.report.data.job_classes import JobPositions
 from ksched.report.data.measurements import kept, was_measured
 from ksched.report.data.occupancy import REQUEST
 from ksched.report.data.owners import listed_owners
@@ -333,14 +333,14 @@ def _replica_outcomes(tables: RunTables) -> Arrays:
     }
 
 
-def _aligned(tables: RunTables, reference: RunTables) -> tuple[Rows, Rows]:
+def _aligned(tables: RunTables, reference: RunTables) -> tuple[JobPositions, JobPositions]:
     """Return the row numbers of the replicas that exist in both runs, in matching order."""
     base = find_replicas(columns_of(tables, "replicas"), columns_of(reference, "replicas"))
     return np.flatnonzero(base >= 0), base[base >= 0]
 
 
 def _on_common(
-    tables: RunTables, reference: RunTables, mine: Rows, theirs: Rows, column: str, whole_jobs: bool
+    tables: RunTables, reference: RunTables, mine: JobPositions, theirs: JobPositions, column: str, whole_jobs: bool
 ) -> tuple[RunTables, RunTables]:
     """Limit both runs to the replicas (or jobs) that have a time in ``column`` under both."""
     if whole_jobs:

@@ -12,7 +12,7 @@ from statistics import fmean
 from typing import NamedTuple
 
 from ksched.report.analysis.limits import TOLERANCES, WORK, Limit, Limits, Tolerance
-from ksched.report.analysis.measures import Readings, Record
+from ksched.report.analysis.measures import PolicyRecord, Readings
 from ksched.report.analysis.risks import Harm, exceeded_harm, mean_harms
 from ksched.report.analysis.rules import Conflict, Violation, broken_rule, conflict_between
 from ksched.report.analysis.work import Work
@@ -109,7 +109,7 @@ def describe(gap: Gap, policy: str, other: str) -> str:
 
 
 def judge(
-    own: Record, other: Record, metric: Metric | None, limits: Limits, baseline: Record | None = None
+    own: PolicyRecord, other: PolicyRecord, metric: Metric | None, limits: Limits, baseline: PolicyRecord | None = None
 ) -> Gap | None:
     """Return what keeps a policy from winning against another; None if the statistical test decides.
 
@@ -154,7 +154,7 @@ def less_work(own: Work, other: Work, metric: Metric | None, allowed: Tolerance)
 
 
 def breaches(
-    own: Record, other: Record, metric: Metric | None, limits: Limits, baseline: Record | None = None
+    own: PolicyRecord, other: PolicyRecord, metric: Metric | None, limits: Limits, baseline: PolicyRecord | None = None
 ) -> Iterator[Breach]:
     """Yield the limits that a policy breaks, in the order of the table. The arguments are those of :func:`judge`."""
     seeds = own.common_seeds(other)
@@ -175,7 +175,7 @@ def breaches(
         yield breach._replace(noun=breach.noun.replace("the worst service", harm.service), service=harm.service)
 
 
-def harmed_services(own: Record, other: Record, limits: Limits) -> list[Harm]:
+def harmed_services(own: PolicyRecord, other: PolicyRecord, limits: Limits) -> list[Harm]:
     """List the services that are worse off than under another policy, the most harmed first."""
     return mean_harms(_harms(own, other, limits))
 
@@ -222,7 +222,7 @@ def _breach(limit: Limit, part: str, value: float, other_value: float, worst: fl
     return Breach(limit.key, metric.name, metric.noun(part), metric.unit_of(part), value, other_value, worst)
 
 
-def _harms(own: Record, other: Record, limits: Limits) -> list[list[Harm]]:
+def _harms(own: PolicyRecord, other: PolicyRecord, limits: Limits) -> list[list[Harm]]:
     """Compare each service that has some risk with itself under the other policy, in each replicate."""
     seeds = own.common_seeds(other)
     by_replicate: dict[int, list[Harm]] = {}

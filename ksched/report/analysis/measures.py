@@ -41,7 +41,7 @@ class Measures(NamedTuple):
     readings: Mapping[str, Reading] = {}
 
 
-class Record:
+class PolicyRecord:
     """A policy's measures on one workload, by seed."""
 
     def __init__(self, by_seed: Mapping[str, Measures]) -> None:
@@ -53,7 +53,7 @@ class Record:
         """The rules under which it ran, over all seeds."""
         return combined(run.rules for run in self.by_seed.values())
 
-    def common_seeds(self, other: Record) -> tuple[str, ...]:
+    def common_seeds(self, other: PolicyRecord) -> tuple[str, ...]:
         """List the seeds that both policies have."""
         return tuple(seed for seed in self.by_seed if seed in other.by_seed)
 
@@ -74,7 +74,7 @@ class Records:
     """The measures of the runs added so far. The first run of a workload and seed sets the quotas for the others."""
 
     def __init__(self) -> None:
-        self.by_cell: dict[tuple[str, str], Record] = {}
+        self.by_cell: dict[tuple[str, str], PolicyRecord] = {}
         """By policy and workload."""
         self._quotas: dict[tuple[str, str], Quotas | None] = {}
 
@@ -83,11 +83,11 @@ class Records:
         if (workload, seed) not in self._quotas:
             self._quotas[workload, seed] = quotas_of(run.replay)
         measures = measure(run, limits, self._quotas[workload, seed])
-        self.by_cell[policy, workload] = Record({**self.of(policy, workload).by_seed, seed: measures})
+        self.by_cell[policy, workload] = PolicyRecord({**self.of(policy, workload).by_seed, seed: measures})
 
-    def of(self, policy: str, workload: str) -> Record:
+    def of(self, policy: str, workload: str) -> PolicyRecord:
         """Return a policy's record, which is empty if it has no run."""
-        return self.by_cell.get((policy, workload)) or Record({})
+        return self.by_cell.get((policy, workload)) or PolicyRecord({})
 
 
 def measure(run: RunTables, limits: Limits, quotas: Quotas | None = None) -> Measures:

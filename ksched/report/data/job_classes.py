@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from ksched.report.data.results import RunTables
 
 Floats = npt.NDArray[np.float64]
-Rows = npt.NDArray[np.intp]
+JobPositions = npt.NDArray[np.intp]
 Names: TypeAlias = "pd.Series[Any] | pa.Array | npt.NDArray[Any]"
 
 SMALL_GPUS = 8
@@ -132,7 +132,7 @@ def job_owners(run: RunTables) -> Arrays:
     return {name: np.array([*submitters[name], None], dtype="object")[rows] for name in OWNERS}
 
 
-def positions(names: Names, others: Names) -> Rows:
+def positions(names: Names, others: Names) -> JobPositions:
     """Find the first position of each name in ``others``, or -1; much faster than pandas on Arrow strings."""
     return np.array(ints(pc.index_in(_strings(names), _strings(others)), -1), dtype=np.intp)
 
@@ -142,7 +142,7 @@ def _strings(names: Names) -> pa.Array:
     return column.cast(pa.large_string())
 
 
-def submitter_rows(run: RunTables) -> Rows:
+def submitter_rows(run: RunTables) -> JobPositions:
     """Find each job's row in the table ``submitters``, which is that of its first workload, or -1."""
     submitters = optional_columns(run, "submitters")
     jobs = columns_of(run, "job_records")
@@ -153,7 +153,7 @@ def submitter_rows(run: RunTables) -> Rows:
     return of_replicas[positions(jobs.arrow("job"), replicas.arrow("job"))]
 
 
-def _run_times(run: RunTables, job_rows: Rows, jobs: int) -> Floats:
+def _run_times(run: RunTables, job_rows: JobPositions, jobs: int) -> Floats:
     """Return, by job, the longest time that one of its replicas spent on work that was kept."""
     if not jobs:
         return np.zeros(0)

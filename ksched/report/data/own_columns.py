@@ -11,7 +11,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common.accounting.arrays import ints
-from ksched.report.data.job_classes import ADDED_COLUMNS, Rows, positions
+from ksched.report.data.job_classes import ADDED_COLUMNS, JobPositions, positions
 
 if TYPE_CHECKING:
     from ksched.report.data.results import Run
@@ -79,7 +79,7 @@ def _source(table: str) -> str:
     return "node_columns" if table == "nodes" else "job_columns"
 
 
-def _source_rows(run: Run, table: str, rows: pd.DataFrame) -> Rows:
+def _source_rows(run: Run, table: str, rows: pd.DataFrame) -> JobPositions:
     """Find the position of each row's cells, or -1. A pod of a DaemonSet has none."""
     if table == "nodes":
         return positions(rows["node"], run.table("node_columns", ["node"])["node"])
@@ -92,7 +92,7 @@ def _source_rows(run: Run, table: str, rows: pd.DataFrame) -> Rows:
     return np.array(ints(pc.index_in(wanted, known), -1), dtype=np.intp)
 
 
-def _replica_numbers(rows: pd.DataFrame, stored: pd.DataFrame) -> Rows:
+def _replica_numbers(rows: pd.DataFrame, stored: pd.DataFrame) -> JobPositions:
     """Combine each row's workload and replica into one number, which is negative if ``stored`` lacks the workload."""
     workloads = positions(rows["workload"], stored["workload"])
     replicas = rows["replica"].to_numpy(dtype=np.intp, na_value=-1)

@@ -23,7 +23,7 @@ PERCENTS = tuple(map(str, range(LAST_PERCENT + 1)))
 LAST_DIGITS = 1e-12
 """Ratios are printed unrounded, so the order in which a mean is summed shows in their last digits."""
 
-Rows = dict[tuple[str, ...], dict[str, str]]
+PublishedRows = dict[tuple[str, ...], dict[str, str]]
 """The rows of a file by :data:`~ksched.report.export.load_curves.KEYS`: column -> cell."""
 
 
@@ -129,7 +129,7 @@ def same(mine: str, published: str) -> bool:
     return bool(mine and published) and math.isclose(float(mine), float(published), rel_tol=LAST_DIGITS, abs_tol=0.0)
 
 
-def read(folder: Path, file: str, percents: Sequence[str] = ()) -> Rows:
+def read(folder: Path, file: str, percents: Sequence[str] = ()) -> PublishedRows:
     """Read the rows of a file, plain or gzipped, which must have the columns ``percents`` and may have more.
 
     Raise InputError with the file and line for invalid content.
@@ -142,7 +142,7 @@ def read(folder: Path, file: str, percents: Sequence[str] = ()) -> Rows:
             hint="`ksched run` writes it where the experiment says 'exports: [load-curves]'",
         )
     table = read_text(path, (*KEYS, *percents))
-    found: Rows = {}
+    found: PublishedRows = {}
     for line, *values in zip(table.lines, *(column.to_pylist() for column in table.columns.values()), strict=True):
         where, row = f"{path}:{line}", dict(zip(table.columns, values, strict=True))
         for percent in filter(str.isdecimal, row):

@@ -18,7 +18,7 @@ from ksched.report.data.job_classes import (
     CLASSES,
     OWNERS,
     Floats,
-    Rows,
+    JobPositions,
     end_seconds,
     fastest_seconds,
     job_numbers,
@@ -33,7 +33,7 @@ from ksched.report.metrics.registry import REDUCED, Metric, has_shipped_code, me
 
 
 @once_a_run
-def owner_codes(run: RunTables, by: str) -> tuple[list[str], Rows]:
+def owner_codes(run: RunTables, by: str) -> tuple[list[str], JobPositions]:
     """Group the owners (``by`` user, tenant or queue) into those that the comparison lists, and all others.
 
     Returns:

@@ -21,7 +21,7 @@ from ksched.objects import Condition, Node
 from ksched.objects.machinery.meta import set_condition
 from ksched.objects.wellknown import RUNNING
 from ksched.runs.builder import AssembledCluster
-from ksched.runs.direct.jobs import Jobs, TraceJob
+from ksched.runs.direct.jobs import DirectJobs, TraceJob
 from ksched.runs.direct.nodes import Nodes
 from ksched.runs.direct.omitted import NeedsFullModel, conditions_of
 from ksched.runs.direct.store import PodStore, StoredPod
@@ -32,7 +32,7 @@ _NOT_READY = Condition(type="Ready", status="False")
 class Crashes:
     """Stops the pods of a node that is down, evicts them in time, and reports their fate once it is back."""
 
-    def __init__(self, cluster: AssembledCluster, store: PodStore, nodes: Nodes, jobs: Jobs) -> None:
+    def __init__(self, cluster: AssembledCluster, store: PodStore, nodes: Nodes, jobs: DirectJobs) -> None:
         self._kernel = cluster.kernel
         self._api = cluster.api
         self._find_node: Callable[[str], Any] = partial(cluster.api.lookup.find, "nodes", None)

@@ -11,13 +11,13 @@ from ksched.objects.job_identity import POD_GROUP_LABEL
 from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.spec_templates import with_amounts
 from ksched.objects.wellknown import RUNNING
-from ksched.runs.direct.jobs import Jobs
+from ksched.runs.direct.jobs import DirectJobs
 from ksched.runs.direct.omitted import guarded_pod
 from ksched.runs.direct.pod_row import Admitted, PodRow
 from ksched.runs.direct.store import PodStore
 from ksched.sim.kernel import SECOND
 from ksched.tables import compile_spec
-from ksched.traces.replaying.replay import Arrival, PodRows
+from ksched.traces.replaying.replay import Arrival, ArrivalPods
 from ksched.traces.trace import Trace, per_trace
 
 if TYPE_CHECKING:
@@ -36,14 +36,14 @@ def _admitted_specs(trace: Trace, options: str) -> tuple[IdentityCache[PodSpec, 
 class RowObjects:
     """Stands for the api-server's part in the rows of one cluster."""
 
-    def __init__(self, cluster: AssembledCluster, store: PodStore, jobs: Jobs) -> None:
+    def __init__(self, cluster: AssembledCluster, store: PodStore, jobs: DirectJobs) -> None:
         self._clock = cluster.clock
         self._admission = cluster.api.admission
         self._store = store
         self._jobs = jobs
         self._admitted = _admitted_specs(cluster.setup.trace(), cluster.config.model_dump_json())
 
-    def admitted(self, template: PodRows, arrival: Arrival) -> Admitted | None:
+    def admitted(self, template: ArrivalPods, arrival: Arrival) -> Admitted | None:
         """Return what admission makes of the pods of an arrival; None if they need objects."""
         admitted = self._admitted[template.is_bare].get(template.spec)
         if admitted is None:
@@ -52,7 +52,7 @@ class RowObjects:
             return None
         return admitted
 
-    def _admit(self, template: PodRows, arrival: Arrival) -> Admitted | bool:
+    def _admit(self, template: ArrivalPods, arrival: Arrival) -> Admitted | bool:
         """Admit the first pod of a spec as an object, which then stands for all. Return False if it cannot."""
         spec = template.spec
         known = self._admitted[template.is_bare]

@@ -40,7 +40,7 @@ class CompletedPolicy(NamedTuple):
     source: SchedulerSource
     additions: tuple[Addition, ...]
     is_oracle: bool = False
-    routes: tuple[Route, ...] = ()
+    routes: tuple[ProfileRoute, ...] = ()
     """The pods that each profile with its own name places."""
 
     def load(self) -> SchedulerConfiguration:
@@ -63,7 +63,7 @@ def complete(policy: Policy, cluster: ClusterTraits, kubernetes: str | None = No
         hint = "name its configuration instead"
         raise InputError("this policy is an external scheduler", where=policy.where, hint=hint)
     written = as_written(policy, kubernetes)
-    routes: tuple[Route, ...] = ()
+    routes: tuple[ProfileRoute, ...] = ()
     if cluster.scheduler_names is not None:
         written, routes = routed(written, cluster.scheduler_names)
     source = written
@@ -164,7 +164,7 @@ def _short(reference: str) -> str:
     return reference.rpartition(":")[2]
 
 
-class Route(NamedTuple):
+class ProfileRoute(NamedTuple):
     """The pods that a named profile places."""
 
     profile: str
@@ -178,16 +178,16 @@ class Route(NamedTuple):
         return f"no pod has the schedulerName {self.profile}, so that profile places none; by itself it would place all"
 
 
-def routed(source: SchedulerSource, named: Collection[str]) -> tuple[SchedulerSource, tuple[Route, ...]]:
+def routed(source: SchedulerSource, named: Collection[str]) -> tuple[SchedulerSource, tuple[ProfileRoute, ...]]:
     """Give every pod a profile. ``named`` has the schedulers that pods name."""
     profiles = list(source.data["profiles"])
     names = [str(profile.get("schedulerName") or DEFAULT_SCHEDULER) for profile in profiles]
-    routes = [Route(name, "named" if name in named else "none") for name in names if name != DEFAULT_SCHEDULER]
+    routes = [ProfileRoute(name, "named" if name in named else "none") for name in names if name != DEFAULT_SCHEDULER]
     if DEFAULT_SCHEDULER in names:
         return source, tuple(routes)
     if any(name in named for name in names):  # it is a second scheduler, beside the cluster's own
         profiles.append({"schedulerName": DEFAULT_SCHEDULER})
     else:
         profiles[0] = {**profiles[0], "schedulerName": DEFAULT_SCHEDULER}
-        routes[0] = Route(names[0], "all")
+        routes[0] = ProfileRoute(names[0], "all")
     return replace(source, data={**source.data, "profiles": profiles}), tuple(routes)

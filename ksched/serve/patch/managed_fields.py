@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 from ksched.serve.patch.field_sets import FieldSet, check, difference, matching, ordered, union, without_trees
-from ksched.serve.patch.typed_values import Comparison
+from ksched.serve.patch.typed_values import FieldChanges
 from ksched.serve.registry.resources import Served
 
 APPLY = "Apply"
@@ -121,7 +121,7 @@ def known(live: list[dict[str, Any]] | None, given: list[dict[str, Any]] | None)
     return {}
 
 
-def after_update(managers: Managers, who: Manager, version: str, now: str, changes: Comparison) -> Managers:
+def after_update(managers: Managers, who: Manager, version: str, now: str, changes: FieldChanges) -> Managers:
     """Return the managers after an update: ``who`` owns the changed fields, and removed fields have no owner."""
     found = {}
     for other, owned in managers.items():
@@ -209,9 +209,9 @@ def _without_old_updaters(managers: Managers) -> Managers:
     return managers
 
 
-def settable(changes: Comparison, served: Served, subresource: str | None) -> Comparison:
+def settable(changes: FieldChanges, served: Served, subresource: str | None) -> FieldChanges:
     """Keep the changes that this subresource permits; the rest will be reset."""
-    return Comparison(*(fields_set_by(fields, served, subresource) for fields in changes))
+    return FieldChanges(*(fields_set_by(fields, served, subresource) for fields in changes))
 
 
 def fields_set_by(fields: FieldSet, served: Served, subresource: str | None) -> FieldSet:

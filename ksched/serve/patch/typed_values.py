@@ -20,7 +20,7 @@ _MEMBER: FieldSet = {}
 _MISSING = object()
 
 
-class Comparison(NamedTuple):
+class FieldChanges(NamedTuple):
     """The fields that an update added or changed, and those that it removed."""
 
     changed: FieldSet
@@ -31,7 +31,7 @@ class Undivided(Exception):
     """A list whose entries cannot be identified."""
 
 
-def compare(before: dict[str, Any], after: dict[str, Any], shape: Shape) -> Comparison:
+def compare(before: dict[str, Any], after: dict[str, Any], shape: Shape) -> FieldChanges:
     """Compare two objects field by field."""
     changed: FieldSet = {}
     removed: FieldSet = {}
@@ -40,7 +40,7 @@ def compare(before: dict[str, Any], after: dict[str, Any], shape: Shape) -> Comp
         part = shape.part(name)
         if part is not None and old != new:
             _note(f"f:{name}", old, new, part, changed, removed)
-    return Comparison(changed, removed)
+    return FieldChanges(changed, removed)
 
 
 def _note(step: str, old: Any, new: Any, shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
@@ -66,7 +66,7 @@ def _are_alike(old: Any, new: Any, shape: Shape) -> bool:
     return isinstance(old or kind(), kind) and isinstance(new or kind(), kind)
 
 
-def _compare_lists(before: list[Any], after: list[Any], shape: Shape) -> Comparison:
+def _compare_lists(before: list[Any], after: list[Any], shape: Shape) -> FieldChanges:
     old, new = _by_step(before, shape), _by_step(after, shape)
     changed: FieldSet = {}
     removed: FieldSet = {}
@@ -87,7 +87,7 @@ def _compare_lists(before: list[Any], after: list[Any], shape: Shape) -> Compari
             removed[step] = _MEMBER
             if right:
                 changed[step] = everything(right[0], shape.item)
-    return Comparison(changed, removed)
+    return FieldChanges(changed, removed)
 
 
 def _by_step(items: list[Any], shape: Shape) -> dict[str, list[Any]]:

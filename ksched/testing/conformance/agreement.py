@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from itertools import zip_longest
 from typing import Any, NamedTuple
 
-Answer = Mapping[str, Any]
+RecordedAnswer = Mapping[str, Any]
 
 PER_PLUGIN = ("filter", "scoreRaw", "scoreNormalized")
 """Parts that are a mapping plugin -> node -> value."""
@@ -78,7 +78,7 @@ class _Missing:
 _MISSING = _Missing()
 
 
-def compare(expected: Answer, got: Answer) -> Iterator[Compared]:
+def compare(expected: RecordedAnswer, got: RecordedAnswer) -> Iterator[Compared]:
     """Compare everything in either answer, unknown parts included; a part one side lacks differs from anything."""
     try:
         yield from _compare_parts(expected, got)
@@ -87,7 +87,7 @@ def compare(expected: Answer, got: Answer) -> Iterator[Compared]:
         yield Compared("form", "", expected, got)
 
 
-def _compare_parts(expected: Answer, got: Answer) -> Iterator[Compared]:
+def _compare_parts(expected: RecordedAnswer, got: RecordedAnswer) -> Iterator[Compared]:
     named = {"preFilter", "preemption", *PER_PLUGIN}
     yield from _compare_pre_filter(expected.get("preFilter"), got.get("preFilter"))
     for part in PER_PLUGIN:
@@ -126,7 +126,7 @@ def _compare_by_plugin(part: str, theirs: Any, ours: Any) -> Iterator[Compared]:
         yield Compared(part, plugin, _canonical(expected), _canonical(got))
 
 
-def _compare_preemption(expected: Answer, got: Answer) -> Iterator[Compared]:
+def _compare_preemption(expected: RecordedAnswer, got: RecordedAnswer) -> Iterator[Compared]:
     """Compare each field of the preemption analysis; null on one side only is one difference."""
     theirs, ours = expected.get("preemption", _MISSING), got.get("preemption", _MISSING)
     if not (isinstance(theirs, Mapping) and isinstance(ours, Mapping)):

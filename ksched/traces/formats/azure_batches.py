@@ -25,7 +25,7 @@ from ksched.traces.formats.fields import Fields, RawFiles
 from ksched.traces.formats.raw_files import beside, file_format, fixed_files, identical_hosts
 from ksched.traces.jobs import from_jobs
 from ksched.traces.replaying.pod_metadata import BATCH_LABEL, POD_LABELS
-from ksched.traces.rows import Rows
+from ksched.traces.rows import TableRows
 from ksched.traces.trace import Array, Trace, column, with_column
 
 SIZES_FILE = "v1.test.txt"
@@ -128,7 +128,7 @@ def _joined(*parts: str | Array) -> pa.Array:
 # ------------------------------------------------------------------------------------------------------- the files
 
 
-def _fields(path: Path, first: str, second: str) -> Rows:
+def _fields(path: Path, first: str, second: str) -> TableRows:
     """Read a file with two fields on each line, as the columns ``first`` and ``second``."""
     with opened(path) as file:
         lines = file.read().decode("utf-8", "replace").splitlines()
@@ -140,10 +140,10 @@ def _fields(path: Path, first: str, second: str) -> Rows:
             problem = f"expected 2 fields, {first} and {second}, found {len(fields)}"
             raise InputError(problem, where=f"{path}:{number}", hint="fetch it again")
     columns = dict(zip((first, second), map(pa.array, zip(*rows.values(), strict=True)), strict=True))
-    return Rows(str(path), columns, {name: name for name in columns}, np.array(list(rows)))
+    return TableRows(str(path), columns, {name: name for name in columns}, np.array(list(rows)))
 
 
-def _entries(path: Path) -> Rows:
+def _entries(path: Path) -> TableRows:
     """Read a file of slots, with a row for each machine and for each end of a batch."""
     slots = _fields(path, "time", "entry")
     times = _whole_numbers(slots, "time")
@@ -156,20 +156,20 @@ def _entries(path: Path) -> Rows:
     slot_rows = pc.list_parent_indices(entries).to_numpy()
     columns = {"time": pa.array(times[slot_rows]), "entry": entries.flatten()}
     assert slots.lines is not None
-    return Rows(slots.where, columns, slots.names, slots.lines[slot_rows])
+    return TableRows(slots.where, columns, slots.names, slots.lines[slot_rows])
 
 
-def _whole_numbers(rows: Rows, name: str) -> Array:
+def _whole_numbers(rows: TableRows, name: str) -> Array:
     values, is_present = rows.integers(name)
     rows.refuse(~is_present | (values < 0), name, "is not a whole number of at least 0")
     return values
 
 
-def _ends_batch(entries: Rows) -> Array:
+def _ends_batch(entries: TableRows) -> Array:
     return np.asarray(pc.equal(entries.columns["entry"], _BATCH_END))
 
 
-def _check_pairing(sizes: Rows, lifetimes: Rows) -> None:
+def _check_pairing(sizes: TableRows, lifetimes: TableRows) -> None:
     """Raise InputError unless both files have the same slots and batches."""
     shared = min(len(sizes), len(lifetimes))
     differs = _ends_batch(sizes)[:shared] != _ends_batch(lifetimes)[:shared]
@@ -208,7 +208,7 @@ def _bins(path: Path) -> _Meanings:
     return meanings
 
 
-def _looked_up(entries: Rows, meanings: _Meanings, source: Path) -> Array:
+def _looked_up(entries: TableRows, meanings: _Meanings, source: Path) -> Array:
     """Return the two values that each entry stands for, float64[2, n]."""
 
     def meaning(entry: str) -> tuple[float, float]:

@@ -21,7 +21,7 @@ from ksched.traces.formats import found_files
 from ksched.traces.formats.fields import KEY, LEFT_OUT, Fields, RawFiles, left_out
 from ksched.traces.formats.raw_files import file_format, marked, stem
 from ksched.traces.jobs import from_jobs
-from ksched.traces.rows import Rows, read_csv
+from ksched.traces.rows import TableRows, read_csv
 from ksched.traces.schema import Quality
 from ksched.traces.trace import Array, Trace
 
@@ -66,7 +66,7 @@ def _functions(apps: pd.Series[Any], names: pd.Series[Any]) -> pd.Series[Any]:
     return names.mask(is_shared, apps[is_shared] + "-" + names[is_shared])
 
 
-def _single_calls(files: RawFiles, rows: Rows, variant: str) -> Trace:
+def _single_calls(files: RawFiles, rows: TableRows, variant: str) -> Trace:
     if "duration" not in rows:
         raise InputError("column duration is missing", where=rows.where, hint=f"expected {','.join(CALLS.used)}")
     end, seconds = rows.numbers("end_timestamp"), rows.numbers("duration")
@@ -88,7 +88,7 @@ def _single_calls(files: RawFiles, rows: Rows, variant: str) -> Trace:
     return from_jobs(jobs, name=variant, drop_faulty=True, manifest=manifest)
 
 
-def _counted_calls(files: RawFiles, rows: Rows, path: Path, variant: str) -> Trace:
+def _counted_calls(files: RawFiles, rows: TableRows, path: Path, variant: str) -> Trace:
     if not any(minute in rows for minute in MINUTES):
         hint = "expected the columns 1 to 1440, or end_timestamp and duration"
         raise InputError("has no calls of functions", where=str(path), hint=hint)

@@ -10,7 +10,7 @@ import pandas as pd
 from ksched.common.csv_files import NUMBER, TEXT
 from ksched.traces.formats.fields import KEY, Fields, left_out
 from ksched.traces.formats.gpu_job_lists import JOB, csv_list, job_columns
-from ksched.traces.rows import Rows
+from ksched.traces.rows import TableRows
 
 FIELDS = Fields("the list", {
     **JOB, "user": "user", "expect_time_list": "deadline", "best_effort": KEY, "job_type": "queue",
@@ -18,7 +18,7 @@ FIELDS = Fields("the list", {
 }, {"expect_time_list": TEXT, "best_effort": NUMBER})  # fmt: skip
 
 
-def _jobs(rows: Rows) -> pd.DataFrame:
+def _jobs(rows: TableRows) -> pd.DataFrame:
     jobs = job_columns(FIELDS, rows)
     first = pd.to_numeric(jobs["deadline"].str.partition("-")[0], errors="coerce")
     due = (jobs["submit"] + first).where(jobs.pop(KEY) == 0)

@@ -21,7 +21,7 @@ from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.traces.formats import ENTRY_POINT_GROUP
 from ksched.traces.formats.raw_files import is_header
-from ksched.traces.rows import Rows, read_csv
+from ksched.traces.rows import TableRows, read_csv
 from ksched.traces.schema import SourceFile
 
 LEFT_OUT = ""
@@ -60,7 +60,7 @@ class Fields:
         meaning = self.meanings[name].partition(",")[0].removeprefix("nodes.")
         return self.types.get(name, TEXT if meaning in (LEFT_OUT, *_TEXTS) else NUMBER)
 
-    def values(self, rows: Rows, name: str) -> Any:
+    def values(self, rows: TableRows, name: str) -> Any:
         """Read a field as text or as numbers, by its type."""
         return rows.text(name).to_pandas() if self.type_of(name) == TEXT else rows.numbers(name)
 
@@ -110,7 +110,7 @@ class RawFiles:
         self.add(path, fields, header)
         return table
 
-    def rows(self, path: Path, fields: Fields, optional: Iterable[str] = ()) -> Rows:
+    def rows(self, path: Path, fields: Fields, optional: Iterable[str] = ()) -> TableRows:
         """Read a CSV file that a spreadsheet may have saved. It must have all used fields but the ``optional`` ones."""
         rows = read_csv(path, [name for name in fields.used if name not in optional]).without_labelled_totals()
         self.add(path, fields, rows.names.values())

@@ -26,7 +26,7 @@ from ksched.traces.build import table_of
 from ksched.traces.formats.fields import Fields, RawFiles, left_out
 from ksched.traces.formats.gpu_job_lists import IMPORTER, gpu_trace
 from ksched.traces.formats.raw_files import file_format, named_files
-from ksched.traces.rows import Rows
+from ksched.traces.rows import TableRows
 from ksched.traces.schema import PROFILES
 from ksched.traces.trace import Trace
 
@@ -128,7 +128,7 @@ def tab_separated(files: RawFiles, path: Path, *layouts: Fields) -> pd.DataFrame
     (fields,) = by_width.values()
     files.add(path, fields)
     columns = dict(zip(fields.meanings, map(pa.array, zip(*lines.values(), strict=True)), strict=True))
-    rows = Rows(str(path), columns, {name: name for name in columns}, np.array(list(lines)), has_options=False)
+    rows = TableRows(str(path), columns, {name: name for name in columns}, np.array(list(lines)), has_options=False)
     jobs = {}
     for name in fields.used:
         rows.refuse(np.asarray(rows.text(name).is_null()), name, "is not a value")

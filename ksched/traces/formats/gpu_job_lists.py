@@ -16,7 +16,7 @@ from ksched.traces.formats import TraceFormat, found_files
 from ksched.traces.formats.fields import Fields, RawFiles
 from ksched.traces.formats.raw_files import file_format, spread, stem
 from ksched.traces.jobs import from_jobs
-from ksched.traces.rows import Rows
+from ksched.traces.rows import TableRows
 from ksched.traces.trace import Trace
 
 IMPORTER = "ksched.traces.formats"
@@ -33,7 +33,7 @@ def csv_list(
     title: str,
     fields: Fields,
     signs: Sequence[str],
-    jobs: Callable[[Rows], pd.DataFrame],
+    jobs: Callable[[TableRows], pd.DataFrame],
     *,
     verified: bool = True,
     **manifest: Any,
@@ -63,7 +63,7 @@ def _has(path: Path, columns: Sequence[str]) -> bool:
     return {column_key(name) for name in columns} <= {column_key(name) for name in header.split(",")}
 
 
-def job_columns(fields: Fields, rows: Rows) -> pd.DataFrame:
+def job_columns(fields: Fields, rows: TableRows) -> pd.DataFrame:
     """Read the used fields under the names of their meanings. ``gpus`` are those of all pods."""
     columns = {}
     for name in fields.used:

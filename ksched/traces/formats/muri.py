@@ -6,7 +6,7 @@ import pandas as pd
 
 from ksched.traces.formats.fields import Fields, left_out
 from ksched.traces.formats.gpu_job_lists import JOB, csv_list, job_columns
-from ksched.traces.rows import Rows
+from ksched.traces.rows import TableRows
 
 FIELDS = Fields("the list", {
     **JOB, "priority": "priority",
@@ -14,7 +14,7 @@ FIELDS = Fields("the list", {
 })  # fmt: skip
 
 
-def _jobs(rows: Rows) -> pd.DataFrame:
+def _jobs(rows: TableRows) -> pd.DataFrame:
     jobs = job_columns(FIELDS, rows)
     return jobs.assign(submit=jobs["submit"] / 1000, run=jobs["run"] / 1000)
 

@@ -27,7 +27,7 @@ from ksched.errors import InputError, nearest
 from ksched.traces.build import MAX_US, US_PER_S, masked, table_of
 from ksched.traces.formats import TraceFormat
 from ksched.traces.formats.fields import Fields, RawFiles
-from ksched.traces.rows import Rows, model_lists, read_csv, translated
+from ksched.traces.rows import TableRows, model_lists, read_csv, translated
 from ksched.traces.schema import NODES, PODS, WORKLOADS, EndState, Manifest, Quality, WorkloadKind
 from ksched.traces.times import last_time
 from ksched.traces.trace import Trace
@@ -136,7 +136,7 @@ def _where(data: Path) -> str:
     return str(data) if data.is_dir() else f"{data} (no such folder)"
 
 
-def _read(path: Path, required: tuple[str, ...]) -> Rows:
+def _read(path: Path, required: tuple[str, ...]) -> TableRows:
     name, *amounts = required
     table = read_csv(path, required).without_totals(name, [column for column in amounts if column != "model"])
     names = table.text(name)
@@ -154,7 +154,7 @@ def _read(path: Path, required: tuple[str, ...]) -> Rows:
 # -------------------------------------------------------------------------------------------------------- cells
 
 
-def _amounts(table: Rows, name: str) -> np.ndarray[Any, np.dtype[np.int64]]:
+def _amounts(table: TableRows, name: str) -> np.ndarray[Any, np.dtype[np.int64]]:
     values, present = table.integers(name)
     table.refuse(~present, name, "is not a number")
     limit = LARGEST[name]
@@ -164,7 +164,7 @@ def _amounts(table: Rows, name: str) -> np.ndarray[Any, np.dtype[np.int64]]:
     return values
 
 
-def _times(table: Rows, name: str) -> tuple[np.ndarray[Any, Any], np.ndarray[Any, Any]]:
+def _times(table: TableRows, name: str) -> tuple[np.ndarray[Any, Any], np.ndarray[Any, Any]]:
     """Read a column of seconds as (us int64[n], present bool[n])."""
     seconds, present = table.integers(name)
     for row in np.flatnonzero(seconds < 0):
@@ -174,19 +174,19 @@ def _times(table: Rows, name: str) -> tuple[np.ndarray[Any, Any], np.ndarray[Any
     return seconds * US_PER_S, present
 
 
-def _spellings(nodes: Rows) -> dict[str, str]:
+def _spellings(nodes: TableRows) -> dict[str, str]:
     """Map each lower-case GPU model to its first spelling in the node list."""
     models = nodes.text("model").unique().drop_null().to_pylist()
     return {model.casefold(): model for model in reversed(models)}
 
 
-def _word(table: Rows, name: str) -> pa.Array:
+def _word(table: TableRows, name: str) -> pa.Array:
     """Normalize the spelling of a :data:`WORDS` column, keeping unknown values."""
     known = {word.casefold(): word for word in WORDS[name]}
     return translated(table.text(name), lambda word: known.get(word.casefold(), word), pa.utf8())
 
 
-def _unknown_words(table: Rows) -> dict[str, int]:
+def _unknown_words(table: TableRows) -> dict[str, int]:
     counted = ((name, row) for name in WORDS for row in _word(table, name).drop_null().value_counts().to_pylist())
     return {f"{name} {row['values']}": row["counts"] for name, row in counted if row["values"] not in WORDS[name]}
 
@@ -194,7 +194,7 @@ def _unknown_words(table: Rows) -> dict[str, int]:
 # --------------------------------------------------------------------------------------------------- tables
 
 
-def _nodes(table: Rows, spellings: dict[str, str]) -> pa.Table:
+def _nodes(table: TableRows, spellings: dict[str, str]) -> pa.Table:
     gpus = _amounts(table, "gpu")
     models = table.text("model")
     for row in np.flatnonzero((gpus > 0) & models.is_null().to_numpy(zero_copy_only=False)):
@@ -213,7 +213,7 @@ def _nodes(table: Rows, spellings: dict[str, str]) -> pa.Table:
     )
 
 
-def _pods(table: Rows, spellings: dict[str, str]) -> tuple[pa.Table, pa.Table]:
+def _pods(table: TableRows, spellings: dict[str, str]) -> tuple[pa.Table, pa.Table]:
     n = len(table)
     count, milli, quality = _gpus(table)
     created, has_created = _times(table, "creation_time")
@@ -274,7 +274,7 @@ def _pods(table: Rows, spellings: dict[str, str]) -> tuple[pa.Table, pa.Table]:
     return workloads, pods
 
 
-def _gpus(table: Rows) -> tuple[np.ndarray[Any, Any], np.ndarray[Any, Any], np.ndarray[Any, Any]]:
+def _gpus(table: TableRows) -> tuple[np.ndarray[Any, Any], np.ndarray[Any, Any], np.ndarray[Any, Any]]:
     """Return GPU counts, thousandths per GPU and quality bits. Amounts above 1000 are clipped, as published."""
     count, milli = _amounts(table, "num_gpu"), _amounts(table, "gpu_milli")
     quality = np.zeros(len(table), dtype=np.uint16)
@@ -287,7 +287,7 @@ def _gpus(table: Rows) -> tuple[np.ndarray[Any, Any], np.ndarray[Any, Any], np.n
     return count, milli, quality
 
 
-def _meta(table: Rows) -> pa.Array:
+def _meta(table: TableRows) -> pa.Array:
     """Encode the remaining source fields as JSON, once per distinct combination."""
     columns = {"gpu_spec": table.text("gpu_spec")} | {name: _word(table, name) for name in WORDS}
     keys = pc.binary_join_element_wise(*columns.values(), "\0", null_handling="replace", null_replacement="")

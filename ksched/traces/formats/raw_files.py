@@ -19,7 +19,7 @@ from ksched.errors import InputError
 from ksched.traces.formats import TraceFormat, found_files
 from ksched.traces.jobs.node_list import proposed_nodes
 from ksched.traces.replaying.nodes import VM_SLOTS
-from ksched.traces.rows import Rows
+from ksched.traces.rows import TableRows
 from ksched.traces.schema import Quality, SourceFile
 from ksched.traces.table_reader.table_files import rows_of
 from ksched.traces.table_reader.vocabulary import UNITS
@@ -117,10 +117,10 @@ def typed_numbers(table: pa.Table, name: str, path: Path) -> Array:
     cells = table[name].combine_chunks()
     if pa.types.is_timestamp(cells.type):
         cells = cells.cast(pa.timestamp("ms", cells.type.tz), safe=False).cast(pa.int64())
-    return Rows(str(path), {column_key(name): cells}, {column_key(name): name}, has_options=False).numbers(name)
+    return TableRows(str(path), {column_key(name): cells}, {column_key(name): name}, has_options=False).numbers(name)
 
 
-def located(frame: pd.DataFrame, path: Path, lines: Array | None = None) -> Rows:
+def located(frame: pd.DataFrame, path: Path, lines: Array | None = None) -> TableRows:
     """Attach a path and line numbers to a frame's rows. Without ``lines``, rows count from 1."""
     return replace(rows_of(frame, (), called=str(path)), lines=lines, source=SourceFile.of(path))
 

@@ -14,7 +14,7 @@ import pandas as pd
 from ksched.traces.formats.fields import Fields, RawFiles, left_out
 from ksched.traces.formats.gpu_job_lists import GPUS_PER_NODE, IMPORTER, JOB, csv_files, gpu_trace, job_columns
 from ksched.traces.formats.raw_files import file_format, variant_path
-from ksched.traces.rows import Rows
+from ksched.traces.rows import TableRows
 from ksched.traces.trace import Trace
 
 JOBS = Fields("the list", {**JOB, **left_out("iterations", "interval")})
@@ -46,7 +46,7 @@ def _read(path: Path, variant: str) -> Trace:
     )
 
 
-def _nodes(rows: Rows) -> pd.DataFrame:
+def _nodes(rows: TableRows) -> pd.DataFrame:
     switches, each, gpus, cores, memory = (int(rows.integers(name)[0][0]) for name in CLUSTER.used)
     switch = np.repeat(np.arange(switches), each)
     return pd.DataFrame(

@@ -17,7 +17,7 @@ from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.consistency import without_placeholders
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.cells import Clock, amounts, has_units
 from ksched.traces.table_reader.header_words import split_header, words_of
 from ksched.traces.table_reader.priorities import is_priority
@@ -56,7 +56,7 @@ _COUNTING_WORDS = {"cpus", "vcpu", "vcpus", "core", "cores", "processors", "proc
 
 
 def suggestions(
-    subject: str, rows: Rows, lacking: Iterable[str], ignored: Collection[str], taken: Mapping[str, Taken]
+    subject: str, rows: TableRows, lacking: Iterable[str], ignored: Collection[str], taken: Mapping[str, Taken]
 ) -> Iterator[WarningRecord]:
     """Yield a warning with the best candidates among the ``ignored`` keys, for each meaning that has some.
 
@@ -72,18 +72,18 @@ def suggestions(
             yield WarningRecord("missing-column", f"{subject}: no column is read as {name}; {offer}", name)
 
 
-def _is_other_run_time(rows: Rows, key: str, taken: Mapping[str, Taken]) -> bool:
+def _is_other_run_time(rows: TableRows, key: str, taken: Mapping[str, Taken]) -> bool:
     if not suggests("run", rows.names[key]) or re.search(INEXACT_RUN, key):
         return False
     return not equals_span(rows, _as(rows, "run", key), taken)
 
 
-def _as(rows: Rows, name: str, key: str) -> Taken:
+def _as(rows: TableRows, name: str, key: str) -> Taken:
     """Return a column as ``--column`` would read it."""
     return assign(rows, [MEANINGS[name]], {name: rows.names[key]}, {})[name]
 
 
-def _unreadable(option: str, rows: Rows, ignored: Collection[str]) -> str | None:
+def _unreadable(option: str, rows: TableRows, ignored: Collection[str]) -> str | None:
     """Say what a column needs whose header has a meaning, but whose cells do not."""
     if option not in _EXPECTED_CELLS:
         return None
@@ -96,7 +96,7 @@ def _unreadable(option: str, rows: Rows, ignored: Collection[str]) -> str | None
     return None
 
 
-def recorded_spans(rows: Rows, taken: Mapping[str, Taken]) -> Array:
+def recorded_spans(rows: TableRows, taken: Mapping[str, Taken]) -> Array:
     """Return the seconds from each row's start, or else its submission, to its end; NaN where they are unknown."""
     since = taken.get("start") or taken.get("submit")
     unknown = np.full(len(rows), np.nan)
@@ -111,7 +111,7 @@ def recorded_spans(rows: Rows, taken: Mapping[str, Taken]) -> Array:
     return np.where(has_begin & has_end, (ends - begins) / US_PER_S, unknown)
 
 
-def equals_span(rows: Rows, run: Taken, taken: Mapping[str, Taken], tolerance: float = 0.05) -> bool:
+def equals_span(rows: TableRows, run: Taken, taken: Mapping[str, Taken], tolerance: float = 0.05) -> bool:
     """Tell whether a column of durations repeats end minus start, in some unit."""
     spans = recorded_spans(rows, taken)
     try:
@@ -125,7 +125,7 @@ def equals_span(rows: Rows, run: Taken, taken: Mapping[str, Taken], tolerance: f
     return any(np.isclose(seconds[known] * factor, spans[known], tolerance, 0).mean() > 0.8 for factor in factors)
 
 
-def is_relative_deadline(rows: Rows, deadline: Taken, arrival: Taken) -> bool:
+def is_relative_deadline(rows: TableRows, deadline: Taken, arrival: Taken) -> bool:
     """Tell whether a column of deadlines has durations, because as times many would precede their job's arrival."""
     rows = replace(rows, notes={})
     clock = Clock()
@@ -146,12 +146,12 @@ def is_relative_deadline(rows: Rows, deadline: Taken, arrival: Taken) -> bool:
     return bool((due < arrived)[has_deadline].sum() > 0.1 * has_deadline.sum())
 
 
-def offer_submission(rows: Rows, ignored: Collection[str]) -> str | None:
+def offer_submission(rows: TableRows, ignored: Collection[str]) -> str | None:
     """Name the option that reads a submission time or a start; None if no column suits either."""
     return _offer("submit", rows, ignored) or _offer("start", rows, ignored)
 
 
-def missing_submission(rows: Rows, taken: Mapping[str, Taken], ignored: Collection[str]) -> InputError:
+def missing_submission(rows: TableRows, taken: Mapping[str, Taken], ignored: Collection[str]) -> InputError:
     """Build the error for a table that has neither a submission time nor a start."""
     hint = offer_submission(rows, ignored)
     if hint is None:
@@ -172,7 +172,7 @@ def missing_submission(rows: Rows, taken: Mapping[str, Taken], ignored: Collecti
     return InputError("no column is read as the submission time", where=rows.where, hint=hint)
 
 
-def _offer(option: str, rows: Rows, ignored: Collection[str], first_time: Taken | None = None) -> str | None:
+def _offer(option: str, rows: TableRows, ignored: Collection[str], first_time: Taken | None = None) -> str | None:
     """Name the options that read the best candidate for a meaning; None if no column suits it."""
     name = option.removeprefix("nodes.")
     named = [key for key in ignored if suggests(name, rows.names[key])]
@@ -210,14 +210,14 @@ def _offer(option: str, rows: Rows, ignored: Collection[str], first_time: Taken 
     return text + (f" (also possible: {more})" if more else "")
 
 
-def _has_deadlines(rows: Rows, key: str) -> bool:
+def _has_deadlines(rows: TableRows, key: str) -> bool:
     """Tell whether a column has times, or durations such as ``2m``."""
     if is_time(rows, _as(rows, "deadline", key), None):
         return True
     return has_units(rows, key) and _suitable_unit(rows, "run", key) is not None
 
 
-def _describes_place(rows: Rows, key: str) -> bool:
+def _describes_place(rows: TableRows, key: str) -> bool:
     """Tell whether a job's column is about where it ran. If none names a place, a capacity may be the job's own."""
     words = words_of(rows.names[key])
     if not any(re.search(PLACE, words_of(name)) for name in rows.names.values()):
@@ -225,13 +225,13 @@ def _describes_place(rows: Rows, key: str) -> bool:
     return re.search(CAPACITY, words) is not None
 
 
-def _is_count(rows: Rows, key: str) -> bool:
+def _is_count(rows: TableRows, key: str) -> bool:
     """Tell whether a column has positive whole numbers, and not only ones."""
     cells = rows.text(key).drop_null()
     return bool(matches(cells, r"^[1-9]\d{0,5}(\.0+)?$").all() and not matches(cells, r"^1(\.0+)?$").all())
 
 
-def is_time(rows: Rows, column: Taken, first_time: Taken | None) -> bool:
+def is_time(rows: TableRows, column: Taken, first_time: Taken | None) -> bool:
     """Tell whether a column has times rather than flags or durations, which would precede ``first_time``."""
     rows, clock = replace(rows, notes={}), Clock()
     try:
@@ -247,7 +247,7 @@ def is_time(rows: Rows, column: Taken, first_time: Taken | None) -> bool:
     return bool(present.any() and is_varied and (times >= first)[present].mean() > 0.9)
 
 
-def is_submission(rows: Rows, column: Taken, start: Taken) -> bool:
+def is_submission(rows: TableRows, column: Taken, start: Taken) -> bool:
     """Tell whether a column has times on the clock of the ``start``, which precede it."""
     if column_key(column.column) in rows.conflicting or not is_time(rows, start, column):
         return False
@@ -261,7 +261,7 @@ def is_submission(rows: Rows, column: Taken, start: Taken) -> bool:
     return bool(present.any() and clocks[0].dates == clocks[1].dates and not are_days)
 
 
-def _suitable_unit(rows: Rows, name: str, key: str) -> str | None:
+def _suitable_unit(rows: TableRows, name: str, key: str) -> str | None:
     """Return the unit that a candidate needs, "" if it needs none, and None if its values do not suit the meaning."""
     taken = Taken(MEANINGS[name], rows.names[key], "mib" if name in _SIZES else None)
     try:

@@ -15,7 +15,7 @@ from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.advice import names_cores
 from ksched.traces.jobs.consistency import differs_from_recorded
 from ksched.traces.jobs.job_rows import JobRows
-from ksched.traces.rows import Rows
+from ksched.traces.rows import TableRows
 from ksched.traces.table_reader.cells import NO_VALUE, amounts, duration_readings, has_units
 from ksched.traces.table_reader.usual_columns import Taken
 from ksched.traces.table_reader.vocabulary import UNITS
@@ -56,7 +56,7 @@ def assumed_amounts(read: Mapping[str, Taken], stated: Mapping[str, Taken]) -> d
     return assumed
 
 
-def with_shared_unit(rows: Rows, request: Taken, node_rows: Rows, size: Taken, largest: float) -> Taken:
+def with_shared_unit(rows: TableRows, request: Taken, node_rows: TableRows, size: Taken, largest: float) -> Taken:
     """Settle the unit of bare requests whose header the nodes have too. ``largest`` is the largest node's, in bytes.
 
     They get the nodes' unit if a job would otherwise fit no node. If both units are possible, they are refused.

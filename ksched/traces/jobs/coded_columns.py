@@ -10,12 +10,12 @@ import pyarrow.compute as pc
 
 from ksched.common import nouns
 from ksched.common.csv_files import column_key
-from ksched.traces.rows import Rows, matches
+from ksched.traces.rows import TableRows, matches
 from ksched.traces.table_reader.priorities import ranked_priorities
 from ksched.traces.table_reader.usual_columns import Taken
 
 
-def decoded(rows: Rows, taken: Mapping[str, Taken]) -> Rows:
+def decoded(rows: TableRows, taken: Mapping[str, Taken]) -> TableRows:
     """Return the rows with numbers in the column of priorities, and words in the column of states."""
     for name, decode in (("priority", ranked_priorities), ("state", _states)):
         if name in taken and (cells := decode(rows, taken[name].column)) is not None:
@@ -23,7 +23,7 @@ def decoded(rows: Rows, taken: Mapping[str, Taken]) -> Rows:
     return rows
 
 
-def _states(rows: Rows, column: str) -> pa.Array | None:
+def _states(rows: TableRows, column: str) -> pa.Array | None:
     """Read exit codes, also as Slurm's ``code:signal``; None if the column has none.
 
     Other numbers, such as a ``status`` that is mostly 1, are a system's own codes and stay unknown.

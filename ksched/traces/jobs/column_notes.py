@@ -11,7 +11,7 @@ from ksched.traces.jobs.job_rows import REQUESTS
 from ksched.traces.jobs.lifetimes import is_duration
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.rows import Rows
+from ksched.traces.rows import TableRows
 from ksched.traces.schema import DROP_HINT
 from ksched.traces.table_reader.usual_columns import Taken, column_option, match_header, rival_columns
 
@@ -42,14 +42,14 @@ def column_notes(
     yield from suggestions(subject, rows, lacking, ignored, taken)
 
 
-def reading_notes(subject: str, rows: Rows) -> Iterator[WarningRecord]:
+def reading_notes(subject: str, rows: TableRows) -> Iterator[WarningRecord]:
     """List what was noted while a table's columns were read."""
     for note, columns in rows.notes.items():
         record = inference(note) if isinstance(note, str) else note
         yield replace(record, text=f"{', '.join([subject, *columns])}: {record.text}", subject=", ".join(columns))
 
 
-def _second_candidate(subject: str, rows: Rows, read: Taken, ignored: Collection[str]) -> Iterator[WarningRecord]:
+def _second_candidate(subject: str, rows: TableRows, read: Taken, ignored: Collection[str]) -> Iterator[WarningRecord]:
     """Name both columns if another one has the same meaning and other values."""
     for rival in rival_columns(rows, read.meaning, ignored):
         cells = rows.text(rival)

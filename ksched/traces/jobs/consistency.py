@@ -18,7 +18,7 @@ import pyarrow.compute as pc
 
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.cells import amounts, duration_readings
 from ksched.traces.table_reader.sacct_syntax import is_tres
 from ksched.traces.table_reader.usual_columns import Taken, counts_nodes
@@ -45,7 +45,7 @@ class Recorded(NamedTuple):
     """The time resolution of the table, in seconds."""
 
 
-def without_placeholders(rows: Rows, taken: Mapping[str, Taken]) -> Rows:
+def without_placeholders(rows: TableRows, taken: Mapping[str, Taken]) -> TableRows:
     """Empty the cells of times and amounts that hold a placeholder such as -1."""
     for name, one in taken.items():
         cells = rows.columns[column_key(one.column)]
@@ -76,7 +76,7 @@ def _agree(seconds: Array, expected: Array, factor: float | Array, resolution: f
     return np.asarray(near | (np.abs(seconds - expected) <= resolution))
 
 
-def time_units(rows: Rows, taken: Mapping[str, Taken]) -> dict[str, Taken]:
+def time_units(rows: TableRows, taken: Mapping[str, Taken]) -> dict[str, Taken]:
     """Return the columns of bare relative times whose unit the run times or another time show not to be seconds."""
     quiet, scale, numbers = replace(rows, notes={}), UNITS["duration"], {}
     for name in filter(taken.__contains__, ("submit", "eligible", "start", "end", "deadline")):
@@ -115,7 +115,7 @@ def time_units(rows: Rows, taken: Mapping[str, Taken]) -> dict[str, Taken]:
     return settled
 
 
-def with_run_unit(rows: Rows, taken: Taken, recorded: Recorded) -> Taken:
+def with_run_unit(rows: TableRows, taken: Taken, recorded: Recorded) -> Taken:
     """Return a column of run times with the unit in which they match the recorded times.
 
     Raises:
@@ -168,7 +168,7 @@ def beyond_limit(run: Array, limit: Array, factor: float = 5) -> Array:
     return np.asarray((limit > 0) & (run > factor * limit + 120))
 
 
-def with_limit_unit(rows: Rows, taken: Taken, run: Array, run_unit: str | None) -> Taken:
+def with_limit_unit(rows: TableRows, taken: Taken, run: Array, run_unit: str | None) -> Taken:
     """Return a column of time limits with the smallest unit in which the jobs stayed within them.
 
     Raises:
@@ -192,7 +192,7 @@ def with_limit_unit(rows: Rows, taken: Taken, run: Array, run_unit: str | None) 
     return replace(taken, unit=unit)
 
 
-def is_gres(rows: Rows, taken: Taken) -> bool:
+def is_gres(rows: TableRows, taken: Taken) -> bool:
     """Return whether a column has requests in Slurm's form ``gpu:N``, which counts per node."""
     key = column_key(taken.column)
     if taken.meaning.name != "gpu" or re.search("alloc|total|used|per_?(task|job)", key) or is_tres(rows, key):
@@ -201,7 +201,12 @@ def is_gres(rows: Rows, taken: Taken) -> bool:
 
 
 def find_totals(
-    rows: Rows, taken: Mapping[str, Taken], count: Array, largest: Mapping[str, float], *, counts_tasks: bool = False
+    rows: TableRows,
+    taken: Mapping[str, Taken],
+    count: Array,
+    largest: Mapping[str, float],
+    *,
+    counts_tasks: bool = False,
 ) -> set[str]:
     """Return the requests that are totals over the nodes or tasks of a job, and note the reading.
 
@@ -258,7 +263,7 @@ def find_totals(
 
 
 def warn_of_other_totals(
-    rows: Rows, taken: Mapping[str, Taken], count: Array, largest: Mapping[str, float], given: Collection[str]
+    rows: TableRows, taken: Mapping[str, Taken], count: Array, largest: Mapping[str, float], given: Collection[str]
 ) -> None:
     """Warn of requests that look like totals, but are not among the ``given`` ones."""
     with suppress(InputError):
@@ -267,7 +272,7 @@ def warn_of_other_totals(
             rows.warn(taken[name].column, "totals", text)
 
 
-def _is_total(rows: Rows, taken: Taken, values: Array, count: Array, node: float) -> bool | None:
+def _is_total(rows: TableRows, taken: Taken, values: Array, count: Array, node: float) -> bool | None:
     """Decide whether one request is a total; None if the table does not show it."""
     name, key = taken.meaning.name, column_key(taken.column)
     if re.search("per_|ppn|total", key):

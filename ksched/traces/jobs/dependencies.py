@@ -22,7 +22,7 @@ from ksched.traces.jobs.job_rows import JobRows, codes
 from ksched.traces.jobs.references import JobNames, qualified
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.header_words import words_of
 from ksched.traces.table_reader.usual_columns import Taken, column_option
 from ksched.traces.table_reader.vocabulary import ID_HEADER, MEANINGS, WORKFLOW_HEADERS
@@ -85,7 +85,7 @@ def _links(edges: EdgeColumns, jobs: Array, names: JobNames) -> Iterator[_Link]:
             yield _Link(edges, row, column, name, earlier, later)
 
 
-def _own_edges(rows: Rows, taken: Mapping[str, Taken], scope: str | None) -> list[EdgeColumns]:
+def _own_edges(rows: TableRows, taken: Mapping[str, Taken], scope: str | None) -> list[EdgeColumns]:
     """Describe the job table's columns of dependencies as edge lists."""
     own = []
     if "after" in taken:
@@ -101,7 +101,7 @@ def _own_edges(rows: Rows, taken: Mapping[str, Taken], scope: str | None) -> lis
 class _Reading(NamedTuple):
     """A way to divide the rows into jobs that depend on each other. With a ``scope``, each of its tasks is a job."""
 
-    rows: Rows
+    rows: TableRows
     jobs: Array
     names: JobNames
     scope: str | None = None
@@ -120,14 +120,14 @@ class _Reading(NamedTuple):
         return self._replace(names=JobNames(self.jobs, _task_names(self.rows)))
 
 
-def _task_names(rows: Rows) -> list[pa.Array]:
+def _task_names(rows: TableRows) -> list[pa.Array]:
     """List the columns that name tasks: with their workflow, and without it if that is unambiguous."""
     full_names = rows.text(_FULL_NAME)
     tasks = rows.text(_TASK)
     return [full_names, tasks] if len(tasks.unique()) == len(full_names.unique()) else [full_names]
 
 
-def _job_names(rows: Rows, taken: Mapping[str, Taken], jobs: Array, names: pa.Array) -> JobNames:
+def _job_names(rows: TableRows, taken: Mapping[str, Taken], jobs: Array, names: pa.Array) -> JobNames:
     """Collect the names by which references may call the jobs."""
     if _TASK not in rows:
         tasks = rows.text(taken["task"].column) if "task" in taken and "job" not in taken else None
@@ -139,13 +139,13 @@ def _job_names(rows: Rows, taken: Mapping[str, Taken], jobs: Array, names: pa.Ar
     return JobNames(jobs, columns)
 
 
-def _by_job(rows: Rows, taken: Mapping[str, Taken]) -> _Reading:
+def _by_job(rows: TableRows, taken: Mapping[str, Taken]) -> _Reading:
     names = rows.text(taken["job"].column) if "job" in taken else pa.nulls(len(rows), pa.utf8())
     jobs = codes(names) if "job" in taken else np.arange(len(rows))
     return _Reading(rows, jobs, _job_names(rows, taken, jobs, names))
 
 
-def _by_task(rows: Rows, taken: Mapping[str, Taken], scopes: Sequence[str], name: str) -> _Reading:
+def _by_task(rows: TableRows, taken: Mapping[str, Taken], scopes: Sequence[str], name: str) -> _Reading:
     workflows, tasks = _joined(rows, scopes), pc.fill_null(rows.text(name), "")
     full_names = pa.array(map(qualified, workflows.to_pylist(), tasks.to_pylist()), pa.utf8())
     split = rows.with_columns({_WORKFLOW: workflows, _TASK: tasks, _FULL_NAME: full_names})
@@ -153,7 +153,7 @@ def _by_task(rows: Rows, taken: Mapping[str, Taken], scopes: Sequence[str], name
     return _Reading(split, jobs, _job_names(split, taken, jobs, full_names), _WORKFLOW)
 
 
-def _joined(rows: Rows, columns: Sequence[str]) -> pa.Array:
+def _joined(rows: TableRows, columns: Sequence[str]) -> pa.Array:
     return pc.binary_join_element_wise(*(pc.fill_null(rows.text(column), "") for column in columns), "/")
 
 
@@ -167,7 +167,7 @@ def _workflow_columns(table: InputTable, taken: Mapping[str, Taken]) -> list[str
     return [finest, *[key for key in _EXECUTIONS if key in table.rows and key not in table.rows.conflicting][:1]]
 
 
-def _is_unique(rows: Rows, columns: Sequence[str]) -> bool:
+def _is_unique(rows: TableRows, columns: Sequence[str]) -> bool:
     """Tell whether no two rows agree in some columns."""
     return len(_joined(rows, columns).unique()) == len(rows)
 
@@ -254,7 +254,7 @@ def _has_word_of(cells: pa.Array, names: pa.Array) -> bool:
     return any(character.isalpha() for cell in shared for character in cell)
 
 
-def _may_be_amounts(rows: Rows, column: str) -> bool:
+def _may_be_amounts(rows: TableRows, column: str) -> bool:
     """Tell whether a column has a number in every row, and these look like predictions or counts, not like names."""
     cells = rows.text(column)
     if not matches(cells, _NUMBER).all():
@@ -416,7 +416,7 @@ def _warn_of_other_layouts(table: InputTable, taken: Mapping[str, Taken]) -> Non
 
 
 def dependency_columns(
-    jobs: JobRows, listed: EdgeColumns | None, all_rows: Rows, *, drop_faulty: bool
+    jobs: JobRows, listed: EdgeColumns | None, all_rows: TableRows, *, drop_faulty: bool
 ) -> dict[str, Any]:
     """Build the columns ``deps``, ``transfer_us`` and ``parent_id`` of the workloads, as far as they have data.
 
@@ -465,7 +465,7 @@ def dependency_columns(
 
 
 def _check_unknown(
-    jobs: JobRows, edges: EdgeColumns, all_rows: Rows, unknown: Sequence[_Link], total: int, *, drop_faulty: bool
+    jobs: JobRows, edges: EdgeColumns, all_rows: TableRows, unknown: Sequence[_Link], total: int, *, drop_faulty: bool
 ) -> None:
     """Refuse references to jobs that the table never had. If there are no others, dropping them is no remedy."""
     if len(all_rows) > len(jobs.rows):
@@ -489,7 +489,7 @@ def _check_unknown(
         raise first.fault(f"names no job in {jobs.rows.where} ({len(unknown):,} of {total:,} dependencies)", hint)
 
 
-def _way_to_ignore(link: _Link, job_rows: Rows) -> str:
+def _way_to_ignore(link: _Link, job_rows: TableRows) -> str:
     """Return the end of a hint, if a reference is in a column of the job table."""
     if link.edges.rows is not job_rows:
         return ""

@@ -12,7 +12,7 @@ import pyarrow as pa
 from ksched.common.csv_files import ROW_NAMES, column_key, with_row_names
 from ksched.errors import InputError
 from ksched.traces.build import MAX_US, US_PER_S
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.cells import amounts
 from ksched.traces.table_reader.table_files import Table, rows_of
 from ksched.traces.table_reader.usual_columns import Taken, assign, usual_names
@@ -55,7 +55,7 @@ class EdgeColumns(NamedTuple):
         transfer_us: The time of each row's data; None if the table has none.
     """
 
-    rows: Rows
+    rows: TableRows
     source: str | None
     target: str | None
     scope: str | None = None
@@ -106,7 +106,7 @@ def read_edges(table: Table | None, bandwidth: str | float | None, decimal: str 
     )
 
 
-def _square_headers(rows: Rows) -> list[str]:
+def _square_headers(rows: TableRows) -> list[str]:
     """Return the header of each row's own column, if the table is a square matrix of jobs; otherwise none."""
     headers = [header for key, header in rows.names.items() if key]
     if len(headers) == len(rows) + 1 > 2:
@@ -119,7 +119,7 @@ def _square_headers(rows: Rows) -> list[str]:
     return []
 
 
-def _listed_cells(matrix: Rows, jobs: list[str]) -> Rows:
+def _listed_cells(matrix: TableRows, jobs: list[str]) -> TableRows:
     """Convert a matrix to a list with an edge from row to column for each cell above 0."""
     cells = np.column_stack([matrix.numbers(job) for job in jobs])
     is_apart = ~np.eye(len(jobs), dtype=bool)
@@ -136,7 +136,7 @@ def _listed_cells(matrix: Rows, jobs: list[str]) -> Rows:
     return replace(matrix, columns=columns, names={key: key for key in columns}, lines=lines)
 
 
-def _warn_of_empty(rows: Rows, column: str, is_empty: Array, consequence: str) -> None:
+def _warn_of_empty(rows: TableRows, column: str, is_empty: Array, consequence: str) -> None:
     if is_empty.any():
         text = f"is empty in {is_empty.sum():,} of {len(rows):,} rows, {consequence}"
         rows.warn(column, "empty-cells", f"{text}; first: {rows.place(int(is_empty.argmax()))}")
@@ -147,7 +147,7 @@ def _first(taken: dict[str, Taken], *meanings: str) -> str | None:
     return next((taken.pop(meaning).column for meaning in meanings if meaning in taken), None)
 
 
-def _transfer_seconds(rows: Rows, taken: dict[str, Taken], bandwidth: str | float | None) -> dict[str, Array]:
+def _transfer_seconds(rows: TableRows, taken: dict[str, Taken], bandwidth: str | float | None) -> dict[str, Array]:
     """Read the seconds that add up to a transfer, by column. A column ``weight`` is a size if there is a bandwidth."""
     parts = {}
     if bandwidth is not None:
@@ -168,13 +168,13 @@ def _transfer_seconds(rows: Rows, taken: dict[str, Taken], bandwidth: str | floa
     return parts
 
 
-def _seconds(rows: Rows, time: Taken) -> Array:
+def _seconds(rows: TableRows, time: Taken) -> Array:
     seconds, read = amounts(rows, Taken(MEANINGS["run"], time.column, time.unit, has_options=False))
     rows.note(time.column, f"read in {read.unit} as a time that data takes between two nodes")
     return seconds
 
 
-def _bytes(rows: Rows, size: Taken) -> Array:
+def _bytes(rows: TableRows, size: Taken) -> Array:
     unit = size.unit or "bytes"
     factor = 1 if unit in ("b", "bytes") else _multiple(unit[0], is_binary="i" in unit)
     if _IN_BITS.search(size.column):

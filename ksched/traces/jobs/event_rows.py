@@ -21,7 +21,7 @@ from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.job_rows import NEVER_STARTED, codes
 from ksched.traces.jobs.joined_rows import JoinedRows, identity, times_of
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.rows import Array, Rows
+from ksched.traces.rows import Array, TableRows
 from ksched.traces.schema import EndState
 from ksched.traces.table_reader.cells import Clock
 from ksched.traces.table_reader.usual_columns import Taken
@@ -94,14 +94,14 @@ def join_events(table: InputTable, taken: dict[str, Taken], ignored: Collection[
 # ------------------------------------------------------------------------------------------------- recognition
 
 
-def _kind_columns(rows: Rows, taken: Mapping[str, Taken], ignored: Collection[str]) -> list[str]:
+def _kind_columns(rows: TableRows, taken: Mapping[str, Taken], ignored: Collection[str]) -> list[str]:
     """List the columns with few values that may tell the kinds of event, those named so first."""
     keys = [*ignored, *(column_key(taken[name].column) for name in ("state", "role") if name in taken)]
     few = [key for key in keys if key not in rows.conflicting and 2 <= len(rows.text(key).unique()) <= _MAX_KINDS]
     return sorted(few, key=lambda key: not EVENT_HEADER.search(key))
 
 
-def _identifiers(rows: Rows, taken: Mapping[str, Taken], ignored: Collection[str]) -> list[tuple[str, ...]]:
+def _identifiers(rows: TableRows, taken: Mapping[str, Taken], ignored: Collection[str]) -> list[tuple[str, ...]]:
     """List the sets of columns that may identify a job: those of its name, and then the ones with the most values."""
     named = tuple(column_key(taken[name].column) for name in ("job", "task", "pod") if name in taken)
     others = [key for key in ignored if ID_HEADER.search(key) and key not in rows.conflicting]
@@ -112,7 +112,7 @@ def _identifiers(rows: Rows, taken: Mapping[str, Taken], ignored: Collection[str
 
 
 def _find(
-    rows: Rows, kinds: list[str], identifiers: list[tuple[str, ...]], times: Array, *, is_chosen: bool
+    rows: TableRows, kinds: list[str], identifiers: list[tuple[str, ...]], times: Array, *, is_chosen: bool
 ) -> _Events | None:
     """Return the first columns by which the rows are events."""
     for events in _readings(rows, kinds, identifiers, times):
@@ -136,7 +136,7 @@ def _find(
     return None
 
 
-def _readings(rows: Rows, kinds: list[str], identifiers: list[tuple[str, ...]], times: Array) -> Iterator[_Events]:
+def _readings(rows: TableRows, kinds: list[str], identifiers: list[tuple[str, ...]], times: Array) -> Iterator[_Events]:
     """Yield the readings under which most jobs begin and then end."""
     for kind in kinds:
         meanings = _meanings(rows, kind)
@@ -151,7 +151,7 @@ def _readings(rows: Rows, kinds: list[str], identifiers: list[tuple[str, ...]], 
                     yield _Events(kind, identifier, job, steps)
 
 
-def _by_words(rows: Rows, kind: str) -> Array | None:
+def _by_words(rows: TableRows, kind: str) -> Array | None:
     """Return the step that each row's word stands for; None unless some begin a job and others end it."""
     known, code = rows.parse(kind, lambda word: event_of(word)[0])
     if {Step.SUBMIT, Step.PLACE, Step.START}.isdisjoint(known) or {Step.STOP, Step.END, Step.DELETE}.isdisjoint(known):
@@ -159,7 +159,7 @@ def _by_words(rows: Rows, kind: str) -> Array | None:
     return np.array([_UNKNOWN if step is None else step for step in (*known, None)])[code]
 
 
-def _meanings(rows: Rows, kind: str) -> list[Array]:
+def _meanings(rows: TableRows, kind: str) -> list[Array]:
     """List the steps that the rows may stand for. Either of two codes may come first."""
     if (steps := _by_words(rows, kind)) is not None:
         return [steps]
@@ -183,7 +183,7 @@ def _alternates(job: Array, word: Array, steps: Array, times: Array) -> bool:
     return bool(len(first_turns) and ends_most and min(changes.mean(), first_turns["ends"].mean()) >= _AGREEING)
 
 
-def _recurs_with_codes(rows: Rows, kind: str, identifiers: list[tuple[str, ...]]) -> bool:
+def _recurs_with_codes(rows: TableRows, kind: str, identifiers: list[tuple[str, ...]]) -> bool:
     """Return whether a column named as events has several codes for most identifiers, as Google's traces do."""
     if "event" not in kind or not identifiers:
         return False
@@ -197,7 +197,7 @@ def _recurs_with_codes(rows: Rows, kind: str, identifiers: list[tuple[str, ...]]
 class _Lives:
     """Follows each identifier through its events. It may be used again after an end."""
 
-    def __init__(self, rows: Rows, events: _Events, times: Array) -> None:
+    def __init__(self, rows: TableRows, events: _Events, times: Array) -> None:
         self._rows = rows
         self._events = events
         self._times = times

@@ -14,7 +14,7 @@ import pyarrow.compute as pc
 from ksched.common.readings import ReadColumn, Reading
 from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows
-from ksched.traces.rows import Rows, cell_text
+from ksched.traces.rows import TableRows, cell_text
 from ksched.traces.schema import EndState
 from ksched.traces.table_reader.cells import amounts
 from ksched.traces.table_reader.usual_columns import Taken
@@ -67,7 +67,7 @@ def job_reading(jobs: JobRows, own: Collection[str], assumed: Mapping[str, str],
 
 
 def node_reading(
-    rows: Rows, taken: Mapping[str, Taken], nodes: pa.Table, own: Mapping[str, str], assumed: Mapping[str, str]
+    rows: TableRows, taken: Mapping[str, Taken], nodes: pa.Table, own: Mapping[str, str], assumed: Mapping[str, str]
 ) -> Reading:
     """Describe a node table, given the trace's table ``nodes`` that was made from it, and what ``own`` columns mean."""
     head = nodes.slice(0, _ROWS)
@@ -82,7 +82,7 @@ def node_reading(
     return _reading(_head(rows), taken, values, own, assumed).model_copy(update={"is_of_nodes": True})
 
 
-def usage_reading(rows: Rows, taken: Mapping[str, Taken], samples: pd.DataFrame) -> Reading:
+def usage_reading(rows: TableRows, taken: Mapping[str, Taken], samples: pd.DataFrame) -> Reading:
     """Describe a table of usage, given the samples that were read from it."""
     measures = {name: one for name, one in taken.items() if one.meaning.kind in ("cpu", "memory") and name in samples}
     values = {name: _amounts(one.meaning.kind, samples[name].to_numpy()[:_ROWS]) for name, one in measures.items()}
@@ -157,14 +157,14 @@ def _stored_text(trace: Trace, row: Mapping[str, Any], name: str) -> str:
     return cell_text(value) or ""
 
 
-def _head(rows: Rows) -> Rows:
+def _head(rows: TableRows) -> TableRows:
     """Return the first rows by themselves, so that reading them again adds no note to the table."""
     columns = {key: cells.slice(0, _ROWS) for key, cells in rows.columns.items()}
-    return Rows(rows.where, columns, rows.names, source=rows.source, decimal=rows.decimal)
+    return TableRows(rows.where, columns, rows.names, source=rows.source, decimal=rows.decimal)
 
 
 def _reading(
-    head: Rows,
+    head: TableRows,
     taken: Mapping[str, Taken],
     values: Mapping[str, list[str]],
     own: Mapping[str, str],

@@ -10,7 +10,7 @@ import pyarrow as pa
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.read_steps import MatchedJobs, MatchedNodes
-from ksched.traces.rows import Rows, matches
+from ksched.traces.rows import TableRows, matches
 from ksched.traces.table_reader.usual_columns import Taken, column_option
 from ksched.traces.trace import column, valid
 
@@ -72,7 +72,7 @@ def _of_jobs(jobs: JobRows, listed: MatchedNodes | None, tables: Mapping[str, pa
         yield unused, f"the deadlines come from {jobs.taken[used].column}: give --column {used}="
 
 
-def _warning(subject: str, rows: Rows, taken: Taken | None, reason: str) -> Iterator[WarningRecord]:
+def _warning(subject: str, rows: TableRows, taken: Taken | None, reason: str) -> Iterator[WarningRecord]:
     if taken is None or not matches(rows.text(taken.column), r"[^0.,]").any():
         return
     text = f"{subject}: {taken.column} has no effect, since {reason}, or ignore it with --column {taken.option}="

@@ -13,7 +13,7 @@ from ksched.errors import InputError
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.cells import amounts, has_units
 from ksched.traces.table_reader.usual_columns import Taken, match_header
 from ksched.traces.table_reader.vocabulary import IMAGE_MEANINGS, MEANINGS
@@ -75,7 +75,7 @@ def _find(name: str, jobs: JobRows, table: InputTable) -> Taken | None:
     return taken
 
 
-def _has_sizes(rows: Rows, size: Taken) -> bool:
+def _has_sizes(rows: TableRows, size: Taken) -> bool:
     """Tell the sizes of images from cells such as ``64x48``. Refuse bare numbers, which may count pixels."""
     cells = rows.text(size.column).drop_null()
     if matches(cells, r"\d *[x*] *\d").any() or not matches(cells, r"\d").any():
@@ -87,13 +87,13 @@ def _has_sizes(rows: Rows, size: Taken) -> bool:
     return True
 
 
-def _image_names(rows: Rows, image: Taken) -> pa.Array:
+def _image_names(rows: TableRows, image: Taken) -> pa.Array:
     """Read the images without surrounding spaces, for which the api-server would refuse a pod."""
     names = pc.utf8_trim_whitespace(rows.text(image.column))
     return pc.if_else(pc.equal(names, ""), None, names)
 
 
-def _size_of_each_row(rows: Rows, image: Taken, size: Taken, values: Array) -> Array:
+def _size_of_each_row(rows: TableRows, image: Taken, size: Taken, values: Array) -> Array:
     """Check the sizes, and fill each empty cell from another row of the same image."""
     rows.refuse(values < 0, size.column, "is negative")
     names = pd.Series(_image_names(rows, image).to_pandas()).str.removesuffix(":latest")

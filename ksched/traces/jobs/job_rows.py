@@ -19,7 +19,7 @@ from ksched.traces.jobs import consistency
 from ksched.traces.jobs.coded_columns import decoded
 from ksched.traces.jobs.task_counts import Tasks
 from ksched.traces.jobs.usage_amounts import read_measures
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.schema import UNKNOWN_RUN, EndState, Quality
 from ksched.traces.table_reader.cells import UNIX_S, Clock, amounts, duration_readings, may_be_repeated, per_unit
 from ksched.traces.table_reader.usual_columns import Taken, counts_nodes, is_alias
@@ -42,7 +42,7 @@ class _Dropped(Exception):
         self.rows, self.reason, self.error = rows, reason, error
 
 
-def job_rows(rows: Rows, taken: dict[str, Taken], clock: Clock, *, drop_faulty: bool, **how: Any) -> JobRows:
+def job_rows(rows: TableRows, taken: dict[str, Taken], clock: Clock, *, drop_faulty: bool, **how: Any) -> JobRows:
     """Convert the rows; with ``drop_faulty``, without the invalid ones. ``how`` is passed to :class:`JobRows`."""
     if clock.strict:
         rows = decoded(consistency.without_placeholders(rows, taken), taken)
@@ -66,7 +66,7 @@ class JobRows:
 
     def __init__(
         self,
-        rows: Rows,
+        rows: TableRows,
         taken: dict[str, Taken],
         clock: Clock,
         *,

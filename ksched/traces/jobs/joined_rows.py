@@ -16,7 +16,7 @@ from ksched.traces.build import masked
 from ksched.traces.jobs.consistency import without_placeholders
 from ksched.traces.jobs.job_rows import codes
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.rows import Array, Rows
+from ksched.traces.rows import Array, TableRows
 from ksched.traces.table_reader.cells import Clock
 from ksched.traces.table_reader.usual_columns import Taken
 from ksched.traces.table_reader.vocabulary import MEANINGS
@@ -25,7 +25,7 @@ _LAST_COUNTS = ("state", "run", "end", "node")
 """Meanings whose last value describes the job. Of the others, the first does."""
 
 
-def identity(rows: Rows, columns: Iterable[str], within: Array | None = None) -> Array:
+def identity(rows: TableRows, columns: Iterable[str], within: Array | None = None) -> Array:
     """Number the distinct combinations of some columns' cells, and of the numbers ``within``, from 0."""
     parts = [] if within is None else [within]
     parts += [codes(rows.text(column)) for column in columns]
@@ -35,13 +35,13 @@ def identity(rows: Rows, columns: Iterable[str], within: Array | None = None) ->
     return numbers
 
 
-def varies(rows: Rows, column: str, groups: Array) -> bool:
+def varies(rows: TableRows, column: str, groups: Array) -> bool:
     """Return whether a column has two values within some group. Empty cells do not count."""
     is_filled = np.asarray(rows.text(column).is_valid())
     return len(np.unique(identity(rows, [column], groups)[is_filled])) > len(np.unique(groups[is_filled]))
 
 
-def times_of(rows: Rows, column: Taken, clock: Clock) -> tuple[Array, Array]:
+def times_of(rows: TableRows, column: Taken, clock: Clock) -> tuple[Array, Array]:
     """Read a column as :meth:`Clock.read` does, without leaving notes or settling the clock's unit."""
     quiet = without_placeholders(replace(rows, notes={}), {column.meaning.name: column})
     return copy(clock).read(quiet, column)

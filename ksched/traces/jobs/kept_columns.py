@@ -17,7 +17,7 @@ from ksched.traces.jobs.placement import parsed
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.own_columns import stored_name
-from ksched.traces.rows import Array, Rows, cell_text, matches
+from ksched.traces.rows import Array, TableRows, cell_text, matches
 from ksched.traces.table_reader.usual_columns import Taken, is_alias
 from ksched.traces.table_reader.vocabulary import IMAGE_MEANINGS
 
@@ -32,7 +32,7 @@ Kept = dict[str, pa.Array]
 """Cells by header."""
 
 
-def kept_job_columns(table: InputTable, rows: Rows, taken: Mapping[str, Taken], dropped: Collection[str]) -> Kept:
+def kept_job_columns(table: InputTable, rows: TableRows, taken: Mapping[str, Taken], dropped: Collection[str]) -> Kept:
     """Read the columns without a meaning, and a few with one. One of the others has the true run time."""
     if table.consumed:  # the log of a batch system may hold commands and paths
         return {}
@@ -50,7 +50,9 @@ def kept_node_columns(table: InputTable, dropped: Collection[str]) -> Kept:
     return _read(table.rows, written, [name.removeprefix(_OF_NODES) for name in dropped])
 
 
-def check_dropped(dropped: Collection[str], jobs: Rows, taken: Mapping[str, Taken], nodes: Rows | None) -> None:
+def check_dropped(
+    dropped: Collection[str], jobs: TableRows, taken: Mapping[str, Taken], nodes: TableRows | None
+) -> None:
     """Raise InputError for a name that drops no column."""
     headers = [*jobs.names.values(), *(() if nodes is None else nodes.names.values())]
     meanings = {column_key(column.column): name for name, column in taken.items()}
@@ -66,7 +68,7 @@ def check_dropped(dropped: Collection[str], jobs: Rows, taken: Mapping[str, Take
             raise InputError(f"the column {name!r} is read as {meaning}", where=jobs.where, hint=hint)
 
 
-def _read(rows: Rows, keys: Iterable[str], dropped: Collection[str]) -> Kept:
+def _read(rows: TableRows, keys: Iterable[str], dropped: Collection[str]) -> Kept:
     if EVERY_COLUMN in dropped:
         return {}
     left_out = {"", *rows.conflicting, *map(column_key, dropped)}
@@ -74,7 +76,7 @@ def _read(rows: Rows, keys: Iterable[str], dropped: Collection[str]) -> Kept:
     return {rows.names[key]: _cells(quiet, key) for key in keys if key in rows and key not in left_out}
 
 
-def _cells(rows: Rows, key: str) -> pa.Array:
+def _cells(rows: TableRows, key: str) -> pa.Array:
     """Read numbers if every cell is one or is missing, and otherwise the text as it was written."""
     text = rows.text(key)
     is_boolean = pa.types.is_boolean(rows.columns[key].type)  # a file would have text in its place

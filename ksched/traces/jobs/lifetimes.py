@@ -18,7 +18,7 @@ from ksched.errors import InputError
 from ksched.traces.jobs.advice import equals_span, is_relative_deadline, is_submission, is_time, recorded_spans
 from ksched.traces.jobs.consistency import without_placeholders
 from ksched.traces.jobs.job_rows import JobRows
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.cells import amounts
 from ksched.traces.table_reader.header_words import has_term, split_header
 from ksched.traces.table_reader.usual_columns import Taken, assign, column_option, match_words
@@ -31,7 +31,11 @@ _SMALL_SHARE = 0.1
 
 
 def add_times(
-    rows: Rows, taken: dict[str, Taken], ignored: Collection[str], chosen: Collection[str], units: Mapping[str, str]
+    rows: TableRows,
+    taken: dict[str, Taken],
+    ignored: Collection[str],
+    chosen: Collection[str],
+    units: Mapping[str, str],
 ) -> None:
     """Add the times among the ``ignored`` columns to those ``taken``. What the user has ``chosen`` stays as it is."""
     free = [key for key in ignored if key not in rows.conflicting]
@@ -53,7 +57,7 @@ def _arrival(taken: Mapping[str, Taken]) -> Taken | None:
     return taken.get("submit") or taken.get("start")
 
 
-def _choose_submit(rows: Rows, taken: Mapping[str, Taken], named: Sequence[Taken]) -> Taken | None:
+def _choose_submit(rows: TableRows, taken: Mapping[str, Taken], named: Sequence[Taken]) -> Taken | None:
     if "submit" in taken:
         return None
     # `queued` or `release` may as well be a wait, a flag or a version.
@@ -65,13 +69,13 @@ def _choose_submit(rows: Rows, taken: Mapping[str, Taken], named: Sequence[Taken
     return next(chain(clear, timed), None)
 
 
-def _choose_start(rows: Rows, taken: Mapping[str, Taken], named: Sequence[Taken]) -> Taken | None:
+def _choose_start(rows: TableRows, taken: Mapping[str, Taken], named: Sequence[Taken]) -> Taken | None:
     if "start" in taken:
         return None
     return next((start for start in named if _follows(rows, start, taken.get("submit"))), None)
 
 
-def _choose_end(rows: Rows, taken: Mapping[str, Taken], named: Sequence[Taken]) -> Taken | None:
+def _choose_end(rows: TableRows, taken: Mapping[str, Taken], named: Sequence[Taken]) -> Taken | None:
     arrival = _arrival(taken)
     if arrival is None:
         return None
@@ -97,7 +101,7 @@ def _choose_end(rows: Rows, taken: Mapping[str, Taken], named: Sequence[Taken]) 
     return end
 
 
-def _choose_run(rows: Rows, taken: Mapping[str, Taken], named: Sequence[Taken]) -> Taken | None:
+def _choose_run(rows: TableRows, taken: Mapping[str, Taken], named: Sequence[Taken]) -> Taken | None:
     if "run" in taken and column_key(taken["run"].column) != "length":  # which may count instructions
         return None
     run = next((run for run in named if is_duration(rows, run)), None)
@@ -128,7 +132,7 @@ def _choose_run(rows: Rows, taken: Mapping[str, Taken], named: Sequence[Taken]) 
     return run
 
 
-def _shares_of_lifetime(rows: Rows, run: Taken, taken: Mapping[str, Taken]) -> Array:
+def _shares_of_lifetime(rows: TableRows, run: Taken, taken: Mapping[str, Taken]) -> Array:
     """Divide the run times by end minus submission, where both are known."""
     spans = recorded_spans(rows, taken)
     cleaned = _cleaned(rows, run)
@@ -142,7 +146,7 @@ def _shares_of_lifetime(rows: Rows, run: Taken, taken: Mapping[str, Taken]) -> A
     return shares
 
 
-def _choose_deadline(rows: Rows, taken: Mapping[str, Taken], named: Sequence[Taken]) -> Taken | None:
+def _choose_deadline(rows: TableRows, taken: Mapping[str, Taken], named: Sequence[Taken]) -> Taken | None:
     if not taken.keys().isdisjoint(("deadline", "relative_deadline")):
         return None
     return next((deadline for deadline in named if _follows(rows, deadline, None)), None)
@@ -159,7 +163,7 @@ _CHOICES = {
 _ALTERNATIVES = {"end": "run", "run": "end", "deadline": "relative_deadline", "relative_deadline": "deadline"}
 
 
-def _settle_deadline(rows: Rows, taken: dict[str, Taken], units: Mapping[str, str]) -> None:
+def _settle_deadline(rows: TableRows, taken: dict[str, Taken], units: Mapping[str, str]) -> None:
     """Read deadlines as relative to each arrival if they could not be met otherwise."""
     arrival = _arrival(taken)
     deadline = taken["deadline"]
@@ -176,7 +180,7 @@ def _settle_deadline(rows: Rows, taken: dict[str, Taken], units: Mapping[str, st
     rows.note(deadline.column, f"counted from each job's arrival, since many precede it; {option} reads it as a time")
 
 
-def _named(rows: Rows, meaning: str, keys: Collection[str], units: Mapping[str, str]) -> Iterator[Taken]:
+def _named(rows: TableRows, meaning: str, keys: Collection[str], units: Mapping[str, str]) -> Iterator[Taken]:
     """Yield the columns whose words name a meaning, the best first."""
     own_unit = {meaning: units[meaning]} if meaning in units else {}
     found = {key: match for key in keys if (match := match_words(rows.names[key], MEANINGS[meaning]))}
@@ -184,19 +188,19 @@ def _named(rows: Rows, meaning: str, keys: Collection[str], units: Mapping[str, 
         yield assign(rows, [MEANINGS[meaning]], {meaning: rows.names[key]}, own_unit)[meaning]
 
 
-def _cleaned(rows: Rows, column: Taken) -> Rows:
+def _cleaned(rows: TableRows, column: Taken) -> TableRows:
     return without_placeholders(replace(rows, notes={}), {column.meaning.name: column})
 
 
-def _follows(rows: Rows, end: Taken, arrival: Taken | None) -> bool:
+def _follows(rows: TableRows, end: Taken, arrival: Taken | None) -> bool:
     return is_time(_cleaned(rows, end), end, arrival)
 
 
-def _precedes(rows: Rows, submit: Taken, start: Taken) -> bool:
+def _precedes(rows: TableRows, submit: Taken, start: Taken) -> bool:
     return is_submission(_cleaned(_cleaned(rows, submit), start), submit, start)
 
 
-def is_duration(rows: Rows, run: Taken) -> bool:
+def is_duration(rows: TableRows, run: Taken) -> bool:
     """Tell whether a column that is named like a run time has durations."""
     words = split_header(run.column)
     # `service` or `run_date` is no run time, unlike `service_ms` and `run_time`.

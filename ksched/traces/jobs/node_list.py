@@ -38,7 +38,7 @@ from ksched.traces.jobs.placement import gpu_resource, parsed, queue_labels, ren
 from ksched.traces.jobs.prices import hourly_prices, unit_price
 from ksched.traces.jobs.slurm import SINFO_FIELDS, InputTable, translate_sinfo
 from ksched.traces.replaying.nodes import DEFAULT_MAX_PODS, valid_label
-from ksched.traces.rows import Array, Rows
+from ksched.traces.rows import Array, TableRows
 from ksched.traces.schema import NODES
 from ksched.traces.table_reader.cells import Clock, amounts, extended, per_unit
 from ksched.traces.table_reader.table_files import Table, rows_of
@@ -102,13 +102,13 @@ def _totals(table: InputTable, taken: Mapping[str, Taken]) -> dict[str, Taken]:
     return found
 
 
-def largest_node(rows: Rows, taken: Mapping[str, Taken]) -> dict[str, float]:
+def largest_node(rows: TableRows, taken: Mapping[str, Taken]) -> dict[str, float]:
     """Return the most of each resource that a node has, in millicores, bytes and GPUs."""
     sizes = node_amounts(rows, dict(taken), strict=True)
     return {name: float(np.nanmax(values, initial=0)) for name, values in sizes.items()}
 
 
-def node_amounts(rows: Rows, taken: dict[str, Taken], *, strict: bool) -> dict[str, Array]:
+def node_amounts(rows: TableRows, taken: dict[str, Taken], *, strict: bool) -> dict[str, Array]:
     """Read the size of one node of each row, by meaning, and record the units in ``taken``."""
     found: dict[str, Array] = {}
     count = _whole(rows, taken, "count", 1)
@@ -125,7 +125,7 @@ def _with_label(labels: Any, key: str, value: str | None) -> Any:
     return list(({key: value} | dict(labels or ())).items()) if value else labels
 
 
-def _label_values(rows: Rows, taken: Taken) -> list[str | None]:
+def _label_values(rows: TableRows, taken: Taken) -> list[str | None]:
     if taken.meaning.name != "capacity_type":
         return list(renamed(rows, taken.column, valid_label).to_pylist())
     distinct, codes = rows.parse(taken.column, lambda cell: capacity_type(cell, taken.column))
@@ -178,7 +178,7 @@ def refuse_uncounted_gpus(
 
 
 def node_table(
-    rows: Rows,
+    rows: TableRows,
     taken: dict[str, Taken],
     clock: Clock,
     zero: int,
@@ -243,7 +243,7 @@ def node_table(
     return table.take(stayed).set_column(0, "node_id", pa.array(np.arange(len(stayed)), pa.int32()))
 
 
-def _names(rows: Rows, taken: Mapping[str, Taken], count: Array) -> pa.Array:
+def _names(rows: TableRows, taken: Mapping[str, Taken], count: Array) -> pa.Array:
     if "name" not in taken:
         return pa.array([f"node-{row}" for row in range(len(rows))])
     column = taken["name"].column
@@ -265,7 +265,7 @@ def _names(rows: Rows, taken: Mapping[str, Taken], count: Array) -> pa.Array:
     return names
 
 
-def _whole(rows: Rows, taken: Mapping[str, Taken], name: str, default: int) -> Array:
+def _whole(rows: TableRows, taken: Mapping[str, Taken], name: str, default: int) -> Array:
     if name not in taken:
         return np.full(len(rows), default)
     values, present = rows.integers(taken[name].column)

@@ -8,14 +8,14 @@ import numpy as np
 import pyarrow.compute as pc
 
 from ksched.errors import InputError
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.usual_columns import Taken, column_option
 from ksched.traces.table_reader.vocabulary import UNITS
 
 _WATTS = ("idle_watts", "max_watts")
 
 
-def power_columns(rows: Rows, taken: dict[str, Taken]) -> dict[str, Array]:
+def power_columns(rows: TableRows, taken: dict[str, Taken]) -> dict[str, Array]:
     """Read the columns, with NaN for an empty cell. One of the two watts by itself leaves ``taken``."""
     columns: dict[str, Array] = {}
     watts = [name for name in _WATTS if name in taken]
@@ -35,7 +35,7 @@ def power_columns(rows: Rows, taken: dict[str, Taken]) -> dict[str, Array]:
     return columns
 
 
-def _watts(rows: Rows, taken: dict[str, Taken]) -> dict[str, Array]:
+def _watts(rows: TableRows, taken: dict[str, Taken]) -> dict[str, Array]:
     idle, full = (_in_watts(rows, taken[name]) for name in _WATTS)
     rows.refuse(idle < 0, taken["idle_watts"].column, "is negative")
     rows.refuse(full < idle, taken["max_watts"].column, "is less than the idle power")
@@ -43,7 +43,7 @@ def _watts(rows: Rows, taken: dict[str, Taken]) -> dict[str, Array]:
     return {"idle_watts": idle, "max_watts": full}
 
 
-def _in_watts(rows: Rows, taken: Taken) -> Array:
+def _in_watts(rows: TableRows, taken: Taken) -> Array:
     column = taken.column
     unit = taken.unit or ("kw" if re.search(r"(?i)kw", column) else "w")
     factors = np.full(len(rows), UNITS["power"][unit])
@@ -55,7 +55,7 @@ def _in_watts(rows: Rows, taken: Taken) -> Array:
     return np.asarray(rows.numbers(column) * factors)
 
 
-def _pue(rows: Rows, taken: dict[str, Taken]) -> dict[str, Array]:
+def _pue(rows: TableRows, taken: dict[str, Taken]) -> dict[str, Array]:
     values = rows.numbers(taken["pue"].column)
     rows.refuse(values < 1, taken["pue"].column, "is less than 1")
     return {"pue": values}

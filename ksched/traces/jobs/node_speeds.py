@@ -23,7 +23,7 @@ from ksched.traces.jobs.job_rows import REQUESTS, JobRows
 from ksched.traces.jobs.reference_speed import mean_seconds, reference_mips
 from ksched.traces.jobs.run_time_matrix import Matrix, match_jobs, match_nodes
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.rows import Array, Rows
+from ksched.traces.rows import Array, TableRows
 from ksched.traces.schema import CONSTRAINTS, SPEEDS, ConstraintOp
 from ksched.traces.speeds import speed_columns
 from ksched.traces.table_reader.cells import has_units, resource_columns
@@ -139,7 +139,7 @@ def _find(table: InputTable, taken: Mapping[str, Taken], meaning: str, pattern: 
     return None
 
 
-def _positive(rows: Rows, column: str, hint: str, *, may_be_empty: bool = False) -> Array:
+def _positive(rows: TableRows, column: str, hint: str, *, may_be_empty: bool = False) -> Array:
     values = rows.numbers(column)
     rows.refuse(values <= 0, column, "is not above 0", hint)
     if not may_be_empty and np.isnan(values).any():
@@ -147,7 +147,7 @@ def _positive(rows: Rows, column: str, hint: str, *, may_be_empty: bool = False)
     return values
 
 
-def _is_numeric(rows: Rows, column: str) -> bool:
+def _is_numeric(rows: TableRows, column: str) -> bool:
     """Tell a column of numbers, perhaps with a typo, from one of words or of amounts with units."""
     cells = replace(rows, notes={}).text(column).drop_null().to_pylist()
     return 2 * sum(re.fullmatch(r"[-+]?[\d.,]+([eE][-+]?\d+)?", cell) is not None for cell in cells) > len(cells)
@@ -306,9 +306,9 @@ def _from_matrix(
     return Speeds(matrix=speeds, columns=node_match.positions, seconds=matrix.seconds, key=node_match.column)
 
 
-def matrix_nodes(matrix: Matrix) -> Rows:
+def matrix_nodes(matrix: Matrix) -> TableRows:
     """Return a node table with a node for each column of a matrix."""
-    return Rows(matrix.rows.where, {"name": pa.array(matrix.column_names)}, {"name": "name"})
+    return TableRows(matrix.rows.where, {"name": pa.array(matrix.column_names)}, {"name": "name"})
 
 
 def with_matrix(tables: dict[str, pa.Table], jobs: JobRows, speeds: Array) -> dict[str, pa.Table]:

@@ -18,7 +18,7 @@ from ksched.objects.selector_syntax import Requirement, parse_selector
 from ksched.objects.validation.names import dns_subdomain, label_value, qualified_name
 from ksched.traces.build import masked, table_of
 from ksched.traces.replaying.nodes import partition_label, valid_label
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.schema import TEMPLATES
 from ksched.traces.table_reader.usual_columns import Taken
 
@@ -70,7 +70,7 @@ def label_keys(nodes: pa.Table) -> set[str]:
     return set(nodes["labels"].combine_chunks().keys.unique().to_pylist()) if "labels" in nodes.column_names else set()
 
 
-def renamed(rows: Rows, column: str, convert: Callable[[str], str]) -> pa.Array:
+def renamed(rows: TableRows, column: str, convert: Callable[[str], str]) -> pa.Array:
     """Convert every cell of a column, and note the changes."""
     values, codes = rows.parse(column, lambda cell: (cell, convert(cell)))
     if changed := [f"{old!r} to {new!r}" for old, new in values if old != new]:
@@ -79,7 +79,7 @@ def renamed(rows: Rows, column: str, convert: Callable[[str], str]) -> pa.Array:
     return pa.array([*(new for _, new in values), None], pa.utf8()).take(codes)
 
 
-def parsed(rows: Rows, taken: Taken) -> tuple[list[Any], Array]:
+def parsed(rows: TableRows, taken: Taken) -> tuple[list[Any], Array]:
     """Parse such a column; return its distinct values, the last being None, and each row's position."""
     name = taken.meaning.name
     hint = taken.cell_hint(f"'{_EXAMPLES[name]}'")
@@ -90,7 +90,7 @@ def parsed(rows: Rows, taken: Taken) -> tuple[list[Any], Array]:
     return [*values, None], codes
 
 
-def has_preferences(rows: Rows, taken: Taken) -> bool:
+def has_preferences(rows: TableRows, taken: Taken) -> bool:
     """Tell preferences from other content under the same header."""
     return bool(matches(rows.text(taken.column), r"=|in\s*\(|^\s*!\w").any())
 
@@ -104,7 +104,7 @@ def parse_placement(name: str, text: str) -> list[Any]:
 
 
 def pod_templates(
-    rows: Rows, taken: Mapping[str, Taken], nodes: pa.Table, common: Mapping[str, Any]
+    rows: TableRows, taken: Mapping[str, Taken], nodes: pa.Table, common: Mapping[str, Any]
 ) -> tuple[pa.Table, pa.Array] | None:
     """Build the table ``templates`` and each row's reference to it; None if there is nothing to put in them.
 

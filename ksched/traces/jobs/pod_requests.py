@@ -20,7 +20,7 @@ from ksched.traces.jobs.joined_rows import JoinedRows, times_of
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usage_amounts import read_measures
 from ksched.traces.jobs.usage_windows import container_parts
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.cells import Clock, amounts, resource_columns
 from ksched.traces.table_reader.header_words import words_of
 from ksched.traces.table_reader.usual_columns import Taken, assign
@@ -38,7 +38,9 @@ _CONTAINER_TYPE = re.compile(r"(is_?)?init(_?container)?|(container_?)?(type|kin
 class PodRequests:
     """The requests and usage of each row. ``series`` numbers the containers of all pods; ``begin`` is a row's time."""
 
-    def __init__(self, rows: Rows, taken: dict[str, Taken], series: Array, begin: Array, has_containers: bool) -> None:
+    def __init__(
+        self, rows: TableRows, taken: dict[str, Taken], series: Array, begin: Array, has_containers: bool
+    ) -> None:
         self._rows = rows
         self._taken = taken
         self._series = series

@@ -12,7 +12,7 @@ import pyarrow as pa
 
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError
-from ksched.traces.rows import Array, Rows
+from ksched.traces.rows import Array, TableRows
 from ksched.traces.table_reader.usual_columns import Taken, assign, bare_name
 from ksched.traces.table_reader.vocabulary import CURRENCIES, CURRENCY, UNITS, has_word_for
 
@@ -33,7 +33,7 @@ class _Price(NamedTuple):
     period: str | None = None
 
 
-def hourly_prices(rows: Rows, taken: Taken) -> tuple[Array, Taken]:
+def hourly_prices(rows: TableRows, taken: Taken) -> tuple[Array, Taken]:
     """Return each row's price per hour (NaN for an empty cell), and ``taken`` with the period that was applied.
 
     Raises:
@@ -71,7 +71,7 @@ def hourly_prices(rows: Rows, taken: Taken) -> tuple[Array, Taken]:
     return values * factors, replace(taken, unit=period)
 
 
-def unit_price(rows: Rows, taken: Taken, count: Array) -> Taken:
+def unit_price(rows: TableRows, taken: Taken, count: Array) -> Taken:
     """Return the column with the price of one node, since ``taken`` may be the total of a row's ``count`` nodes."""
     if (count == 1).all():
         return taken
@@ -92,7 +92,7 @@ def unit_price(rows: Rows, taken: Taken, count: Array) -> Taken:
     return taken
 
 
-def _hourly_or_nan(rows: Rows, taken: Taken) -> Array:
+def _hourly_or_nan(rows: TableRows, taken: Taken) -> Array:
     try:
         return hourly_prices(replace(rows, notes={}), taken)[0]
     except InputError:  # reported if the column is read

@@ -31,7 +31,7 @@ from ksched.traces.jobs.run_time_matrix import read_matrix
 from ksched.traces.jobs.slurm import SINFO_FIELDS, InputTable, is_sacct, translate_sacct
 from ksched.traces.jobs.task_counts import Tasks, group_tasks
 from ksched.traces.jobs.usage_files import usage_tables
-from ksched.traces.rows import Rows
+from ksched.traces.rows import TableRows
 from ksched.traces.schema import SourceFile
 from ksched.traces.table_reader.cells import Clock
 from ksched.traces.table_reader.sacct_syntax import SACCT_FIELDS
@@ -78,7 +78,7 @@ class ImportOptions:
             raise InputError("there are options for a table of usage, but no such table", hint=hint)
 
 
-class JobTable(NamedTuple):
+class ReadJobTable(NamedTuple):
     """A job table as it was read. The log of a known batch system has been translated."""
 
     table: InputTable
@@ -96,7 +96,7 @@ class MatchedJobs(NamedTuple):
     """
 
     table: InputTable
-    rows: Rows
+    rows: TableRows
     taken: dict[str, Taken]
     tasks: Tasks
     is_slurm: bool
@@ -131,24 +131,24 @@ def _job_headers() -> UsualHeaders:
 
 def read_job_table(
     jobs: Table, columns: Mapping[str, str], units: Mapping[str, str], options: ImportOptions
-) -> JobTable:
+) -> ReadJobTable:
     """Read a job table, and translate it if a known system wrote it."""
     rows = rows_of(jobs, _job_headers(), called="jobs", decimal=options.decimal)
     table = InputTable(rows.without_labelled_totals(), dict(columns), dict(units))
     if not options.infers:
-        return JobTable(table, is_slurm=False)
+        return ReadJobTable(table, is_slurm=False)
     if is_sacct(table.rows):
         table.rows.notes["read as Slurm sacct output; a job is a gang of one pod per node, sharing its resources"] = []
         translate_sacct(table)
-        return JobTable(table, is_slurm=True)
+        return ReadJobTable(table, is_slurm=True)
     is_known_system = translate_system(table)
     if not is_known_system and {"job", "task"}.isdisjoint(table.columns) and _lists_tasks(table.rows):
         table.select("job", "task_id")
         table.select("app", "app", "name")
-    return JobTable(table, is_slurm=False)
+    return ReadJobTable(table, is_slurm=False)
 
 
-def _lists_tasks(rows: Rows) -> bool:
+def _lists_tasks(rows: TableRows) -> bool:
     """Recognize a workflow's trace, in which ``task_id`` identifies a row and ``name`` may repeat."""
     if "task_id" not in rows or (job := assign(rows, JOB_COLUMNS, {}, {}).get("job")) is None:
         return False
@@ -157,7 +157,7 @@ def _lists_tasks(rows: Rows) -> bool:
 
 
 def match_columns(
-    read: JobTable,
+    read: ReadJobTable,
     usage: Table | Sequence[Table] | None,
     edges: EdgeColumns | None,
     clock: Clock,
@@ -205,7 +205,7 @@ def match_columns(
     )
 
 
-def _job_rows(table: InputTable, taken: Mapping[str, Taken]) -> Rows:
+def _job_rows(table: InputTable, taken: Mapping[str, Taken]) -> TableRows:
     """Return the rows without their totals, after checking that they can be replayed."""
     rows = table.rows
     if "job" in taken and rows.lines is not None:

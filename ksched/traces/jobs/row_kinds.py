@@ -26,7 +26,7 @@ from ksched.traces.jobs.pod_requests import divide_time_products, spread_resourc
 from ksched.traces.jobs.pod_rows import join_pods
 from ksched.traces.jobs.services import find_service
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.rows import Array, Rows, matches, translated
+from ksched.traces.rows import Array, TableRows, matches, translated
 from ksched.traces.table_reader.cells import Clock, resource_columns
 from ksched.traces.table_reader.header_words import has_term, match_phrases, split_header
 from ksched.traces.table_reader.usage_headers import find_usage
@@ -315,7 +315,7 @@ def _sum_gaps(table: InputTable, taken: dict[str, Taken], ignored: Collection[st
     return False
 
 
-def _may_be_arrivals(rows: Rows, key: str) -> bool:
+def _may_be_arrivals(rows: TableRows, key: str) -> bool:
     """Tell whether a column has dates, a name like a time, or rising numbers that do not just count the rows."""
     if key in rows.conflicting or key in WORKFLOW_HEADERS or ID_HEADER.search(key):
         return False

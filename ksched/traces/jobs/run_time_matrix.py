@@ -11,7 +11,7 @@ from ksched.common.csv_files import ROW_NAMES, column_key, with_row_names
 from ksched.common.nouns import did_you_mean
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.table_files import Table, rows_of
 from ksched.traces.table_reader.usual_columns import is_alias, usual_names
 from ksched.traces.table_reader.vocabulary import JOB_COLUMNS, MEANINGS
@@ -24,7 +24,7 @@ _CELL_HINT = "leave the cell empty if the job cannot run there"
 class Matrix(NamedTuple):
     """A table whose column ``corner`` names its rows. ``seconds`` is float64[rows, columns], and NaN where empty."""
 
-    rows: Rows
+    rows: TableRows
     corner: str
     row_names: list[str]
     column_names: list[str]
@@ -73,7 +73,7 @@ def read_matrix(table: Table, job_headers: Sequence[str], decimal: str | None) -
     return Matrix(rows, corner, row_names, column_names, seconds)
 
 
-def _names_column(rows: Rows, keys: Sequence[str], job_keys: Collection[str]) -> str:
+def _names_column(rows: TableRows, keys: Sequence[str], job_keys: Collection[str]) -> str:
     """Find the column that names the rows, by its header or by its cells. If neither tells, it is the first."""
     headers = [rows.names[key] for key in keys]
     with_words = [header for header in headers if _has_words(rows, header)]
@@ -88,12 +88,12 @@ def _names_column(rows: Rows, keys: Sequence[str], job_keys: Collection[str]) ->
     return headers[0]
 
 
-def _has_words(rows: Rows, header: str) -> bool:
+def _has_words(rows: TableRows, header: str) -> bool:
     """Return whether most cells of a column are names rather than numbers, with or without a unit."""
     return rows.is_text(header) and bool(matches(rows.text(header), r"^[^\d.,+-]").mean() > 0.5)
 
 
-def match_jobs(matrix: Matrix, jobs: Rows, name_column: str | None) -> Match:
+def match_jobs(matrix: Matrix, jobs: TableRows, name_column: str | None) -> Match:
     """Find each job's row. The matrix's first header may name the job column that has its names."""
     column = matrix.corner
     if not column or column in _UNNAMED or column not in jobs:
@@ -112,7 +112,7 @@ def match_jobs(matrix: Matrix, jobs: Rows, name_column: str | None) -> Match:
     return Match(column, found)
 
 
-def match_nodes(matrix: Matrix, nodes: Rows, name_column: str | None) -> Match:
+def match_nodes(matrix: Matrix, nodes: TableRows, name_column: str | None) -> Match:
     """Find each node's column."""
     column = _best_column(nodes, matrix.column_names, column_key, name_column, matrix.rows.where, "node")
     positions = {column_key(name): number for number, name in enumerate(matrix.column_names)}
@@ -127,7 +127,7 @@ def match_nodes(matrix: Matrix, nodes: Rows, name_column: str | None) -> Match:
     return Match(column, found)
 
 
-def _texts(rows: Rows, column: str) -> list[str]:
+def _texts(rows: TableRows, column: str) -> list[str]:
     """Read names as they were written: a node may be called NA."""
     rows.check_unique(column)
     cells = rows.columns[column_key(column)] if rows.is_text(column) else rows.text(column)
@@ -135,7 +135,12 @@ def _texts(rows: Rows, column: str) -> list[str]:
 
 
 def _best_column(
-    rows: Rows, names: Sequence[str], normalize: Callable[[str], str], preferred: str | None, where: str, subject: str
+    rows: TableRows,
+    names: Sequence[str],
+    normalize: Callable[[str], str],
+    preferred: str | None,
+    where: str,
+    subject: str,
 ) -> str:
     """Return the column of which the most cells are among ``names``; of several, the ``preferred`` one."""
     wanted = set(map(normalize, names))
@@ -160,7 +165,7 @@ def _best_column(
 
 
 def _refuse_missing(
-    rows: Rows, column: str, names: Sequence[str], found: Array, problem: str, known: Sequence[str]
+    rows: TableRows, column: str, names: Sequence[str], found: Array, problem: str, known: Sequence[str]
 ) -> None:
     if (found < 0).any():
         row = int(found.argmin())
@@ -168,7 +173,7 @@ def _refuse_missing(
         raise rows.fault(row, column, f"{names[row]!r} {problem}", hint)
 
 
-def _report_unknown(rows: Rows, column: str, name: str, where: str, is_name: bool, subject: str) -> None:
+def _report_unknown(rows: TableRows, column: str, name: str, where: str, is_name: bool, subject: str) -> None:
     """Refuse the name of a job or node that does not exist. A matrix by kinds may serve several tables."""
     text = f"no {subject} of {rows.where} has {name!r} in its column {column}"
     if is_name:

@@ -11,7 +11,7 @@ from ksched.common.csv_files import column_key
 from ksched.common.warning_record import LIKELY_SELECTOR, Rank, WarningRecord
 from ksched.objects.node_labels import NODE_LABELS
 from ksched.traces.replaying.nodes import valid_label
-from ksched.traces.rows import Rows, translated
+from ksched.traces.rows import TableRows, translated
 from ksched.traces.table_reader.usual_columns import Taken, column_option
 
 _SAMPLE = 2000
@@ -36,7 +36,7 @@ def _node_labels(nodes: pa.Table) -> Labels:
     return labels
 
 
-def _selected_label(rows: Rows, header: str, labels: Labels) -> str | None:
+def _selected_label(rows: TableRows, header: str, labels: Labels) -> str | None:
     """Return the label whose values most filled cells have, alone or as ``key=value``; None if there is none."""
     sample = rows.text(header).drop_null()[:_SAMPLE].to_pylist()
     cells = [cell.casefold() for cell in sample if cell.casefold() not in _ANY_NODE]
@@ -52,7 +52,7 @@ def _selected_label(rows: Rows, header: str, labels: Labels) -> str | None:
     return max(evidence, key=evidence.__getitem__, default=None)
 
 
-def with_selectors(rows: Rows, selector: Taken, nodes: pa.Table) -> Rows:
+def with_selectors(rows: TableRows, selector: Taken, nodes: pa.Table) -> TableRows:
     """Rewrite a column of selectors that has only the values of a label: ``ssd`` becomes ``disk=ssd``."""
     labels = _node_labels(nodes)
     key = _selected_label(rows, selector.column, labels)
@@ -72,7 +72,7 @@ def with_selectors(rows: Rows, selector: Taken, nodes: pa.Table) -> Rows:
 
 
 def selector_notes(
-    rows: Rows, taken: Mapping[str, Taken], unread: Iterable[str], nodes: pa.Table
+    rows: TableRows, taken: Mapping[str, Taken], unread: Iterable[str], nodes: pa.Table
 ) -> Iterator[WarningRecord]:
     """Name the ``unread`` keys that seem to select nodes. A report warns of those that no policy read either."""
     labels = _node_labels(nodes)

@@ -18,7 +18,7 @@ from ksched.traces.jobs.read_steps import MatchedNodes
 from ksched.traces.jobs.slurm import gpu_count
 from ksched.traces.known_files import SINFO_HINT
 from ksched.traces.replaying.nodes import partition_label
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.sacct_syntax import REQUEST_FIELDS, SHARED_GRES, parse_numbers, tres_amount
 
 _USUAL_MPS = 100
@@ -66,14 +66,14 @@ def _requests(jobs: JobRows, name: str) -> tuple[Array, str]:
     return asked, column
 
 
-def _counts(rows: Rows, key: str, name: str) -> Array:
+def _counts(rows: TableRows, key: str, name: str) -> Array:
     if not matches(rows.text(key), name).any():
         return np.zeros(len(rows))
     parse = partial(tres_amount, name=f"gres/{name}", bare=1) if key.endswith("tres") else partial(gpu_count, kind=name)
     return np.nan_to_num(parse_numbers(rows, key, parse))
 
 
-def _per_gpu(jobs: JobRows, nodes: Rows, offered: Array) -> Array:
+def _per_gpu(jobs: JobRows, nodes: TableRows, offered: Array) -> Array:
     """Return the largest count of one GPU in each job's partition. The nodes' counts limit the jobs on other GPUs."""
     of_nodes = offered / np.maximum(_counts(nodes, "gres", "gpu"), 1)
     labels = next((key for key in nodes.columns if key.endswith("(labels)")), "")

@@ -20,7 +20,7 @@ from ksched.errors import InputError
 from ksched.traces.jobs.placement import gpu_resource
 from ksched.traces.known_files import SINFO_HINT
 from ksched.traces.replaying.nodes import DEFAULT_MAX_PODS, partition_label, valid_label
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.sacct_syntax import (
     REQUEST_FIELDS,
     SACCT_FIELDS,
@@ -53,7 +53,7 @@ class InputTable:
     ``counted`` are those that gave the tasks and nodes of a table from no known system.
     """
 
-    rows: Rows
+    rows: TableRows
     columns: dict[str, str]
     units: dict[str, str]
     consumed: set[str] = field(default_factory=set)
@@ -92,7 +92,7 @@ class InputTable:
             self.columns.setdefault(meaning, self.rows.names[key])
 
 
-def is_sacct(rows: Rows) -> bool:
+def is_sacct(rows: TableRows) -> bool:
     """Recognize sacct output by its field names or its job steps."""
     if not (SACCT_FIELDS - {"nnodes"}).isdisjoint(rows.columns) or "alloc_tres" in rows:
         return True
@@ -143,7 +143,7 @@ def translate_sacct(table: InputTable) -> None:
             table.rows.note(key, "names ending in + were truncated by sacct and may be merged; export with -P")
 
 
-def _allocations(rows: Rows, identity: str, elapsed: str) -> Rows:
+def _allocations(rows: TableRows, identity: str, elapsed: str) -> TableRows:
     """Drop job steps, the headers of concatenated exports, and jobs that never held resources."""
     ids = rows.text(identity)
     rows.refuse(matches(ids, r"^[^.\[]*\+$"), identity, "is truncated, so it may be a job or a step", SACCT_HINT)
@@ -209,7 +209,7 @@ def _requests(table: InputTable) -> None:
             table.totals.add(meaning)
 
 
-def _name_other_resources(rows: Rows) -> None:
+def _name_other_resources(rows: TableRows) -> None:
     """Note the trackable and generic resources that are not read, such as licences."""
     read = {tres.removeprefix("gres/") for tres, *_ in REQUEST_FIELDS.values()} | {*SHARED_GRES, _GPU_PLUGIN}
     for key in filter(rows.__contains__, REQUEST_FIELDS["gpu"][1:]):
@@ -219,7 +219,7 @@ def _name_other_resources(rows: Rows) -> None:
             rows.note(key, f"resources that are left out: {', '.join(others)}")
 
 
-def _field(rows: Rows, key: str, tres: str, bare: float, found: Mapping[str, Array]) -> Array:
+def _field(rows: TableRows, key: str, tres: str, bare: float, found: Mapping[str, Array]) -> Array:
     """Read one field as a total over the job's nodes. ``found`` has the job's nodes and CPUs."""
     text = rows.text(key)
     rows.refuse(matches(text, r"\+$"), key, "is truncated", SACCT_HINT)
@@ -287,7 +287,7 @@ def _gpu_models(table: InputTable) -> None:
         table.rows.note("gres", f"nodes have several GPU types, so jobs that name one request it: {', '.join(mixed)}")
 
 
-def _hosts(rows: Rows, key: str, features: str) -> tuple[dict[str, int], dict[str, set[str]]]:
+def _hosts(rows: TableRows, key: str, features: str) -> tuple[dict[str, int], dict[str, set[str]]]:
     """Return each node's first row and its labels. A node is listed once for each of its partitions."""
     first: dict[str, int] = {}
     labels: dict[str, set[str]] = {}

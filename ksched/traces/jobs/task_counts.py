@@ -16,7 +16,7 @@ import pyarrow as pa
 from ksched.common.csv_files import column_key
 from ksched.traces.jobs.consistency import find_totals, is_gres
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.usual_columns import Taken, counts_nodes
 from ksched.traces.table_reader.vocabulary import MEANINGS
 
@@ -92,7 +92,7 @@ def group_tasks(table: InputTable, taken: dict[str, Taken], ignored: Collection[
     return Tasks(column, frozenset(per_task), frozenset(per_task | summed))
 
 
-def _count_column(rows: Rows, keys: Collection[str], pattern: str, excluded: str) -> str:
+def _count_column(rows: TableRows, keys: Collection[str], pattern: str, excluded: str) -> str:
     """Return the key of the first column that has such a name and holds whole numbers, or an empty string."""
     for key in keys:
         if re.search(pattern, key) and not re.search(excluded, key):
@@ -102,7 +102,7 @@ def _count_column(rows: Rows, keys: Collection[str], pattern: str, excluded: str
     return ""
 
 
-def _counts(rows: Rows, key: str) -> Array:
+def _counts(rows: TableRows, key: str) -> Array:
     """Read counts; NaN without the column, and for 0 and the placeholders of "not set"."""
     if not key:
         return np.full(len(rows), np.nan)

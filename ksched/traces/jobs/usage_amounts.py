@@ -15,7 +15,7 @@ import pyarrow.compute as pc
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.traces.jobs.consistency import without_placeholders
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.cells import amounts, has_units
 from ksched.traces.table_reader.usage_headers import SOME_PERCENT, header_unit, share_base
 from ksched.traces.table_reader.usual_columns import Taken
@@ -33,7 +33,7 @@ _MAX_CORES = 16
 
 
 def read_measures(
-    rows: Rows, taken: dict[str, Taken], known: Mapping[str, Array], *, is_checked: bool = True
+    rows: TableRows, taken: dict[str, Taken], known: Mapping[str, Array], *, is_checked: bool = True
 ) -> dict[str, Array]:
     """Read the limits and usage among the columns ``taken``, which get the units that were applied.
 
@@ -66,7 +66,7 @@ class _Measure:
     """One column of usage or limits."""
 
     def __init__(
-        self, rows: Rows, column: Taken, request: Taken | None, known: Mapping[str, Array], is_checked: bool
+        self, rows: TableRows, column: Taken, request: Taken | None, known: Mapping[str, Array], is_checked: bool
     ) -> None:
         self._rows = without_placeholders(rows, {column.meaning.name: column}) if is_checked else rows
         self._column = column

@@ -26,7 +26,7 @@ from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.jobs.usage_amounts import read_measures
 from ksched.traces.jobs.usage_windows import MAX_CONFLICTS, container_parts, first_pods, for_each_pod, warn_of_repeats
 from ksched.traces.jobs.wide_usage import stack_series
-from ksched.traces.rows import Array, Rows, matches, translated
+from ksched.traces.rows import Array, TableRows, matches, translated
 from ksched.traces.table_reader.cells import amounts
 from ksched.traces.table_reader.table_files import Table, rows_of
 from ksched.traces.table_reader.usage_headers import find_usage, parse_header
@@ -164,7 +164,7 @@ def _own_name(taken: Mapping[str, Taken]) -> list[str]:
     return [name for name in naming if name in taken]
 
 
-def _without_sums(rows: Rows, taken: Mapping[str, Taken]) -> Rows:
+def _without_sums(rows: TableRows, taken: Mapping[str, Taken]) -> TableRows:
     """Drop the series without a container, in which cAdvisor sums up those of a pod."""
     if "container" not in taken:
         return rows
@@ -175,7 +175,7 @@ def _without_sums(rows: Rows, taken: Mapping[str, Taken]) -> Rows:
     return rows.without(is_unnamed & np.isin(pod, pod[~is_unnamed]), "sums over the containers of a pod")
 
 
-def _values(rows: Rows, taken: dict[str, Taken], jobs: JobRows, row: Array) -> dict[str, Array]:
+def _values(rows: TableRows, taken: dict[str, Taken], jobs: JobRows, row: Array) -> dict[str, Array]:
     known = {resource: getattr(jobs, resource)[row] for name, resource in USED.items() if name in taken}
     known |= {name: jobs.measures[name][row] for name in LIMITS if name in jobs.measures}
     columns = taken | {name: jobs.taken[name] for name in ("cpu", "memory") if name in jobs.taken}
@@ -195,7 +195,7 @@ def _values(rows: Rows, taken: dict[str, Taken], jobs: JobRows, row: Array) -> d
 # ------------------------------------------------------------------------------------------------------- times
 
 
-def _times(rows: Rows, taken: Mapping[str, Taken], jobs: JobRows) -> Array | None:
+def _times(rows: TableRows, taken: Mapping[str, Taken], jobs: JobRows) -> Array | None:
     """Read when each sample begins, on the trace's clock or as an ``offset``; None if the table has no times."""
     if "offset" in taken:
         seconds = amounts(rows, taken["offset"])[0]
@@ -204,7 +204,7 @@ def _times(rows: Rows, taken: Mapping[str, Taken], jobs: JobRows) -> Array | Non
     return _on_trace_clock(rows, taken["sampled"], jobs) if "sampled" in taken else None
 
 
-def _on_trace_clock(rows: Rows, column: Taken, jobs: JobRows) -> Array:
+def _on_trace_clock(rows: TableRows, column: Taken, jobs: JobRows) -> Array:
     clock = copy(jobs.clock)
     clock.dates = False
     if column.unit is None and not jobs.clock.dates:
@@ -218,7 +218,7 @@ def _on_trace_clock(rows: Rows, column: Taken, jobs: JobRows) -> Array:
     return times - jobs.zero
 
 
-def _ends(rows: Rows, taken: Mapping[str, Taken], jobs: JobRows, begin: Array, series: Array, row: Array) -> Array:
+def _ends(rows: TableRows, taken: Mapping[str, Taken], jobs: JobRows, begin: Array, series: Array, row: Array) -> Array:
     """Return when each sample ends: as the table says, or after the usual step, or with its pod."""
     if "end" in taken and "sampled" in taken:
         end = _on_trace_clock(rows, taken["end"], jobs)
@@ -239,7 +239,7 @@ def usual_step(begin: Array, series: Array) -> int:
     return int(np.quantile(steps[steps > 0], 0.5, method="lower"))
 
 
-def _refuse_repeats(rows: Rows, taken: Mapping[str, Taken], samples: pd.DataFrame, series: Array) -> None:
+def _refuse_repeats(rows: TableRows, taken: Mapping[str, Taken], samples: pd.DataFrame, series: Array) -> None:
     """Refuse series that often have two values at one time, since they may have to be added up or not."""
     begin = samples["t0"].to_numpy()
     by_time = np.lexsort((begin, series))
@@ -270,7 +270,7 @@ class Keys(NamedTuple):
     pairs: dict[str, str]
 
 
-def matching_keys(rows: Rows, taken: Mapping[str, Taken], series: Array, names: Mapping[str, pa.Array]) -> Keys:
+def matching_keys(rows: TableRows, taken: Mapping[str, Taken], series: Array, names: Mapping[str, pa.Array]) -> Keys:
     """Number the names that a usage table shares with the job table."""
     first = np.unique(series, return_index=True)[1]
     own = {name: rows.text(taken[name].column).take(first) for name in NAMING if name in taken}
@@ -284,7 +284,7 @@ def matching_keys(rows: Rows, taken: Mapping[str, Taken], series: Array, names: 
 
 
 def _match(
-    rows: Rows,
+    rows: TableRows,
     taken: Mapping[str, Taken],
     series: Array,
     times: Array | None,
@@ -356,7 +356,7 @@ def _row_at(key: Array, times: Array | None, row_keys: Array, jobs: JobRows) -> 
 
 
 def report_unmatched(
-    rows: Rows, taken: Mapping[str, Taken], series: Array, is_unmatched: Array, names: Mapping[str, pa.Array]
+    rows: TableRows, taken: Mapping[str, Taken], series: Array, is_unmatched: Array, names: Mapping[str, pa.Array]
 ) -> None:
     """Warn of the series that match no pod, or raise InputError if all do."""
     first = np.sort(np.flatnonzero(is_unmatched)[np.unique(series[is_unmatched], return_index=True)[1]])

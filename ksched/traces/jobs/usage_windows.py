@@ -16,7 +16,7 @@ from ksched.common import limits, nouns
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.traces.build import masked, table_of
 from ksched.traces.jobs.job_rows import JobRows
-from ksched.traces.rows import Array, Rows
+from ksched.traces.rows import Array, TableRows
 from ksched.traces.schema import USAGE
 from ksched.traces.table_reader.vocabulary import USED
 from ksched.traces.usage_windows import inside_gaps
@@ -31,7 +31,7 @@ MAX_CONFLICTS = 0.01
 """The share of a table's rows that may give a pod a second value at one time, as a glitch of the monitor."""
 
 
-def warn_of_repeats(rows: Rows, column: str, repeats: Array) -> None:
+def warn_of_repeats(rows: TableRows, column: str, repeats: Array) -> None:
     """Warn of the rows that repeat the pod and time of another."""
     text = f"{repeats.sum():,} of {len(rows):,} rows repeat the pod and time of another, and the largest value counts"
     rows.warn(column, "repeated-samples", f"{text}; first: {rows.place(int(repeats.argmax()))}")

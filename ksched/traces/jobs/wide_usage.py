@@ -13,7 +13,7 @@ from ksched.common.csv_files import column_key
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.traces.jobs.job_rows import REQUESTS
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.rows import Rows, matches
+from ksched.traces.rows import TableRows, matches
 from ksched.traces.table_reader.usage_headers import parse_header
 from ksched.traces.table_reader.usual_columns import Taken, assign, is_alias
 from ksched.traces.table_reader.vocabulary import MEANINGS, NAMING, USAGE_COLUMNS, USED
@@ -75,7 +75,7 @@ def _read_legend(legend: str, known: Mapping[str, Collection[str]]) -> dict[str,
     return labels
 
 
-def panel_warnings(rows: Rows, taken: Mapping[str, Taken], ignored: Collection[str]) -> Iterator[WarningRecord]:
+def panel_warnings(rows: TableRows, taken: Mapping[str, Taken], ignored: Collection[str]) -> Iterator[WarningRecord]:
     """Warn of a job table that has no resources, but a column for each series or the ``value`` of samples."""
     if not ignored or not taken.keys().isdisjoint((*REQUESTS, *USED)):
         return

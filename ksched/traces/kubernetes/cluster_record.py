@@ -62,7 +62,7 @@ from ksched.traces.kubernetes.reduction import (
     reduced_metadata,
     reduced_spec,
 )
-from ksched.traces.rows import Rows
+from ksched.traces.rows import TableRows
 from ksched.traces.schema import (
     CONTROLLERS,
     EXTENDED,
@@ -293,7 +293,7 @@ class ClusterRecord:
 
 
 @dataclass(frozen=True)
-class _ObjectRows(Rows):
+class _ObjectRows(TableRows):
     """Rows that stand for objects. Errors name the object, and none of the columns and options of a job table."""
 
     place_of: Callable[[int], str] = str

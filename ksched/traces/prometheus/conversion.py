@@ -34,7 +34,7 @@ from ksched.traces.prometheus.names import Names
 from ksched.traces.prometheus.node_manifests import NodeManifests
 from ksched.traces.prometheus.node_series import NodeSeries
 from ksched.traces.prometheus.pod_manifests import PodManifests
-from ksched.traces.prometheus.pod_series import DELETIONS, REQUESTS, Owner, PodSeries, SeenPod
+from ksched.traces.prometheus.pod_series import DELETIONS, REQUESTS, PodSeries, SeenPod, SeriesOwner
 from ksched.traces.prometheus.queries import Queries
 from ksched.traces.prometheus.spelling import Spelling
 from ksched.traces.prometheus.workload_series import AutoscalerSeries, deployment_specs
@@ -116,7 +116,7 @@ def read_prometheus(
 class _Job:
     """A Job, as its pods show it. ``newest_pod`` is when the last of them was created."""
 
-    owner: Owner
+    owner: SeriesOwner
     uid: str
     newest_pod: float = -math.inf
     exists_until: float = -math.inf
@@ -244,7 +244,7 @@ class _HistoryOfSeries:
 
     def _find_jobs(self, pods: Sequence[SeenPod]) -> None:
         """Tell apart the Jobs of one name, whose series have no uid: the pods of the earlier one are gone."""
-        latest: dict[Owner, _Job] = {}
+        latest: dict[SeriesOwner, _Job] = {}
         for pod in pods:
             if pod.owner is None or pod.owner.kind != "Job":
                 continue

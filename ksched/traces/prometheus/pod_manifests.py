@@ -22,7 +22,15 @@ from ksched.traces.kubernetes.measurements import SIZED
 from ksched.traces.kubernetes.reduction import CLAIM, Json, at, controller_of, namespace_of, picked
 from ksched.traces.kubernetes.submissions import LATE_LINKS
 from ksched.traces.prometheus.names import Names
-from ksched.traces.prometheus.pod_series import INIT_LIMITS, INIT_REQUESTS, LIMITS, REQUESTS, Owner, PodSeries, SeenPod
+from ksched.traces.prometheus.pod_series import (
+    INIT_LIMITS,
+    INIT_REQUESTS,
+    LIMITS,
+    REQUESTS,
+    PodSeries,
+    SeenPod,
+    SeriesOwner,
+)
 
 OWNER_LABEL = "ksched.dev/owner"
 """Replaces the unknown labels by which a controller selects its pods, so that they are spread by default."""
@@ -45,7 +53,7 @@ class _Example(NamedTuple):
     """A pod or a template in the snapshot. A template has no name."""
 
     manifest: Json
-    owner: Owner | None
+    owner: SeriesOwner | None
     name: str = ""
 
 
@@ -56,7 +64,7 @@ class PodManifests:
         self._series = series
         self._names = names
         self._api_versions = dict(_API_VERSIONS)
-        self._parents: dict[Owner, Owner | None] = {}
+        self._parents: dict[SeriesOwner, SeriesOwner | None] = {}
         self._examples: dict[Hashable, _Example] = {}
         """By the keys of :meth:`_keys`, with and without the requests."""
         for manifest in snapshot:
@@ -70,12 +78,12 @@ class PodManifests:
                 self._examples.setdefault((key, requests), example)
                 self._examples.setdefault((key, None), example)
 
-    def _controller(self, manifest: Json) -> Owner | None:
+    def _controller(self, manifest: Json) -> SeriesOwner | None:
         reference = controller_of(manifest)
         if reference is None:
             return None
         self._api_versions.setdefault(reference["kind"], reference.get("apiVersion", _CUSTOM))
-        return Owner(reference["kind"], namespace_of(manifest), reference.get("name", ""))
+        return SeriesOwner(reference["kind"], namespace_of(manifest), reference.get("name", ""))
 
     def _examples_in(self, snapshot: Sequence[Json]) -> Iterator[_Example]:
         """Yield the pods and then the templates, in an order that does not depend on the file's."""
@@ -88,20 +96,20 @@ class PodManifests:
             if at(template, "spec.containers"):
                 yield _Example(template, _identity(manifest))
 
-    def parent(self, owner: Owner) -> Owner | None:
+    def parent(self, owner: SeriesOwner) -> SeriesOwner | None:
         """Return the controller of a controller. If neither source has it, its name may tell."""
         if owner in self._parents or owner in self._series.parents:
             return self._parents.get(owner)
         kind, pattern = _GENERATED_NAMES.get(owner.kind, ("", ""))
         match = re.fullmatch(pattern, owner.name) if kind else None
-        return match and Owner(kind, owner.namespace, match[1])
+        return match and SeriesOwner(kind, owner.namespace, match[1])
 
-    def reference(self, owner: Owner) -> Json:
+    def reference(self, owner: SeriesOwner) -> Json:
         """Write an entry of ``ownerReferences``."""
         api_version = self._api_versions.get(owner.kind, _CUSTOM)
         return {"apiVersion": api_version, "kind": owner.kind, "name": owner.name, "controller": True}
 
-    def _keys(self, uid: str | None, name: str, owner: Owner | None) -> Iterator[Hashable]:
+    def _keys(self, uid: str | None, name: str, owner: SeriesOwner | None) -> Iterator[Hashable]:
         """Yield what a pod shares with its examples, the best first."""
         if uid:
             yield uid
@@ -212,8 +220,8 @@ def _add_containers(spec: Json, field: str, names: Sequence[str]) -> None:
         spec[field] = [*(spec.get(field) or ()), *added]
 
 
-def _identity(manifest: Json) -> Owner:
-    return Owner(manifest["kind"], namespace_of(manifest), at(manifest, "metadata.name") or "")
+def _identity(manifest: Json) -> SeriesOwner:
+    return SeriesOwner(manifest["kind"], namespace_of(manifest), at(manifest, "metadata.name") or "")
 
 
 def _requested_cpu(containers: Sequence[Json]) -> tuple[tuple[str, int], ...]:

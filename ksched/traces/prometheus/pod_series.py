@@ -47,7 +47,7 @@ _DISRUPTIONS = {
 _OWNER_METRICS = {"ReplicaSet": ("kube_replicaset_owner", "replicaset"), "Job": ("kube_job_owner", "job_name")}
 
 
-class Owner(NamedTuple):
+class SeriesOwner(NamedTuple):
     """A controller."""
 
     kind: str
@@ -55,7 +55,7 @@ class Owner(NamedTuple):
     name: str
 
 
-class Request(NamedTuple):
+class SeriesRequest(NamedTuple):
     """An amount of a resource. ``field`` is containers, initContainers or overhead."""
 
     field: str
@@ -79,7 +79,7 @@ class SeenPod:
     uid: str
     namespace: str
     name: str
-    owner: Owner | None = None
+    owner: SeriesOwner | None = None
     node: str = ""
     priority_class: str = ""
     created: float | None = None
@@ -95,8 +95,8 @@ class SeenPod:
     disruption: str = ""
     restart_policy: str = ""
     scheduler: str = ""
-    requests: tuple[Request, ...] = ()
-    limits: tuple[Request, ...] = ()
+    requests: tuple[SeriesRequest, ...] = ()
+    limits: tuple[SeriesRequest, ...] = ()
     is_resized: bool = False
     containers: tuple[str, ...] = ()
     init_containers: tuple[str, ...] = ()
@@ -112,8 +112,8 @@ class PodOwners:
     def __init__(self, queries: Queries) -> None:
         self.pods: dict[str, SeenPod] = {}
         self.metrics: set[str] = set()
-        self.parents: dict[Owner, Owner | None] = {}
-        self.parallelism: dict[Owner, int] = {}
+        self.parents: dict[SeriesOwner, SeriesOwner | None] = {}
+        self.parallelism: dict[SeriesOwner, int] = {}
         self._queries = queries
         self._shared: dict[object, object] = {}
 
@@ -147,10 +147,10 @@ class PodOwners:
             pod.priority_class = sys.intern(labels.get("priority_class", ""))
         return list(pods.values())
 
-    def _owner(self, labels: Labels, kind: str, name: str) -> Owner | None:
+    def _owner(self, labels: Labels, kind: str, name: str) -> SeriesOwner | None:
         if labels.get(kind, "<none>") == "<none>" or name not in labels:
             return None
-        return self._share(Owner(labels[kind], own_label(labels, "namespace"), labels[name]))
+        return self._share(SeriesOwner(labels[kind], own_label(labels, "namespace"), labels[name]))
 
     def _read_owners(self, span: Span) -> None:
         for kind, (metric, label) in _OWNER_METRICS.items():
@@ -158,11 +158,11 @@ class PodOwners:
                 f"max by ({_NAMESPACE},{label},owner_kind,owner_name) (max_over_time({metric}{{$selected}}[$range]))"
             )
             for labels, _ in self._rows(metric, query, span):
-                owned = Owner(kind, own_label(labels, "namespace"), labels.get(label, ""))
+                owned = SeriesOwner(kind, own_label(labels, "namespace"), labels.get(label, ""))
                 self.parents[owned] = self.parents.get(owned) or self._owner(labels, "owner_kind", "owner_name")
         query = f"max by ({_NAMESPACE},job_name) (max_over_time(kube_job_spec_parallelism{{$selected}}[$range]))"
         for labels, value in self._rows("kube_job_spec_parallelism", query, span):
-            job = Owner("Job", own_label(labels, "namespace"), labels.get("job_name", ""))
+            job = SeriesOwner("Job", own_label(labels, "namespace"), labels.get("job_name", ""))
             self.parallelism[job] = max(self.parallelism.get(job, 0), int(value))
 
 
@@ -244,7 +244,7 @@ class PodSeries(PodOwners):
     def _read_requests(self, span: Span) -> None:
         for metric, field in ((REQUESTS, "containers"), (INIT_REQUESTS, "initContainers")):
             for pod, labels, value in self._maxima(metric, span, f"{_CONTAINER},resource"):
-                self._add_request(pod, Request(field, own_label(labels, "container"), labels["resource"], value))
+                self._add_request(pod, SeriesRequest(field, own_label(labels, "container"), labels["resource"], value))
             grouping = f"by (uid,{_CONTAINER},resource)"
             samples = f"{metric}{{$selected}}[$range]"
             changed = f"max {grouping} (max_over_time({samples})) > min {grouping} (min_over_time({samples}))"
@@ -252,14 +252,14 @@ class PodSeries(PodOwners):
                 pod.is_resized = True
         for metric, resource in _OVERHEADS.items():
             for pod, _, value in self._maxima(metric, span):
-                self._add_request(pod, Request("overhead", "", resource, value))
+                self._add_request(pod, SeriesRequest("overhead", "", resource, value))
 
-    def _add_request(self, pod: SeenPod, request: Request) -> None:
+    def _add_request(self, pod: SeenPod, request: SeriesRequest) -> None:
         if request not in pod.requests:
             pod.is_resized |= any(known[:3] == request[:3] for known in pod.requests)
             pod.requests = self._greatest(*pod.requests, request)
 
-    def _greatest(self, *amounts: Request) -> tuple[Request, ...]:
+    def _greatest(self, *amounts: SeriesRequest) -> tuple[SeriesRequest, ...]:
         greatest = {amount[:3]: amount for amount in sorted(amounts)}
         return self._share(tuple(greatest.values()))
 
@@ -267,7 +267,7 @@ class PodSeries(PodOwners):
         """Read their limits, and their names, since some request nothing."""
         for metric, field in ((LIMITS, "containers"), (INIT_LIMITS, "initContainers")):
             for pod, labels, value in self._maxima(metric, span, f"{_CONTAINER},resource", 'resource=~"cpu|memory",'):
-                limit = Request(field, own_label(labels, "container"), labels["resource"], value)
+                limit = SeriesRequest(field, own_label(labels, "container"), labels["resource"], value)
                 pod.limits = self._greatest(*pod.limits, limit)
         for pod, labels, _ in self._maxima("kube_pod_container_info", span, _CONTAINER):
             pod.containers = self._with_container(pod.containers, labels)

@@ -40,7 +40,7 @@ BATCH_LABEL = "batch"
 """The label of jobs that were submitted together."""
 POD_LABELS = "pod_labels"
 """The key of further labels in ``workloads.source_meta``."""
-Rows = np.ndarray[tuple[int], np.dtype[np.int64]]
+WorkloadRows = np.ndarray[tuple[int], np.dtype[np.int64]]
 _NO_LABEL_TEXT = re.compile(r"[^A-Za-z0-9_.-]+")
 
 
@@ -51,7 +51,7 @@ class PodMetadata:
     number of pods that a replay creates for each.
     """
 
-    def __init__(self, trace: Trace, mode: ReplayMode, siblings: Rows) -> None:
+    def __init__(self, trace: Trace, mode: ReplayMode, siblings: WorkloadRows) -> None:
         workloads = trace.workloads
         self._columns = [
             (key, _Texts(workloads.column(name)))
@@ -79,22 +79,22 @@ class PodMetadata:
         self._gang_min = least if mode != "inflate" and (least > 1).any() else None
         self._limits = node_limits(trace) * (mode != "inflate")
 
-    def gang_min(self, workloads: Rows) -> Rows:
+    def gang_min(self, workloads: WorkloadRows) -> WorkloadRows:
         """Return how many pods of some workloads start together."""
         return np.ones_like(workloads) if self._gang_min is None else self._gang_min[workloads]
 
-    def seconds(self, key: str, workloads: Rows) -> Array:
+    def seconds(self, key: str, workloads: WorkloadRows) -> Array:
         """Return the time in an annotation of some workloads' pods; infinite where they lack it."""
         for name, times, known in self._times:
             if name == key:
                 return np.where(known[workloads], times[workloads] / 1e6, np.inf)
         return np.full(len(workloads), np.inf)
 
-    def models(self, workloads: Rows) -> Rows:
+    def models(self, workloads: WorkloadRows) -> WorkloadRows:
         """Return a number for the model of each of some workloads."""
         return np.zeros_like(workloads) if self._models is None else self._models.codes[workloads]
 
-    def of_many(self, workloads: Rows, names: Sequence[str]) -> list[tuple[dict[str, str], dict[str, str]]]:
+    def of_many(self, workloads: WorkloadRows, names: Sequence[str]) -> list[tuple[dict[str, str], dict[str, str]]]:
         """Return the labels and annotations of the pods of the ``workloads`` with these ``names``.
 
         The labels are shared and read-only; the annotations are new.
@@ -120,7 +120,7 @@ class PodMetadata:
                 labels[position][MAX_PER_NODE_LABEL] = str(limit)
         return list(zip(labels, annotations, strict=True))
 
-    def label_sets(self, workloads: Rows) -> tuple[Rows, list[dict[str, str]]]:
+    def label_sets(self, workloads: WorkloadRows) -> tuple[WorkloadRows, list[dict[str, str]]]:
         """Return the position of each workload's labels among the distinct ones, and those. Node limits add others."""
         _, firsts, positions = np.unique(self._set_of[workloads], return_index=True, return_inverse=True)
         return positions, [self._named(workload)[0] for workload in workloads[firsts].tolist()]
@@ -162,7 +162,7 @@ def _is_protected(trace: Trace) -> Array:
     return ~column(trace.workloads, "preemptible", True)
 
 
-def node_limits(trace: Trace) -> Rows:
+def node_limits(trace: Trace) -> WorkloadRows:
     """Return how many pods of each workload may share a node; 0 if it has no limit that its pods could exceed."""
     workloads = trace.workloads
     limits = column(workloads, "max_per_node").astype(np.int64)

@@ -7,14 +7,14 @@ from dataclasses import replace
 from typing import Any
 
 from ksched.objects import Deployment, Job, Pod, PodSpec
-from ksched.traces.replaying.replay import Arrival, PodRows, Replay
+from ksched.traces.replaying.replay import Arrival, ArrivalPods, Replay
 
 _WORKLOADS = (Job, Deployment)
 
 
 def with_pods(obj: Any, change: Callable[[Any], Mapping[str, Any]]) -> Any:
     """Return a copy of the object in which ``change`` gives the new fields of its Pod or pod template."""
-    if type(obj) in (PodRows, Pod):
+    if type(obj) in (ArrivalPods, Pod):
         return obj.replaced(**change(obj))
     if type(obj) in _WORKLOADS:
         template = obj.spec.template

@@ -10,7 +10,7 @@ import pyarrow as pa
 
 from ksched.common.signals import CARBON, PRICE, Signal, constant_series
 from ksched.objects.own_cells import column_text
-from ksched.traces.rows import Rows
+from ksched.traces.rows import TableRows
 from ksched.traces.signals.headers import quantity_of, words_of
 from ksched.traces.signals.reading import unit_factor
 
@@ -23,7 +23,7 @@ _MAX_GRAMS_PER_KWH = 5000
 """No grid comes near it, so larger values are amounts, such as a node's embodied carbon."""
 
 
-def constant_signals(rows: Rows, columns: Mapping[str, pa.Array]) -> dict[str, Signal]:
+def constant_signals(rows: TableRows, columns: Mapping[str, pa.Array]) -> dict[str, Signal]:
     """Find the signals among the own ``columns`` of a node table. Each has a series for each value of its column."""
     signals: dict[str, Signal] = {}
     for header, cells in columns.items():

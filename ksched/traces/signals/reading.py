@@ -20,7 +20,7 @@ from ksched.common.nouns import count, first_of
 from ksched.common.signals import BY_NODE, CARBON, ENDLESS_US, PRICE, SPEED, Series, Signal
 from ksched.common.warning_record import Rank, WarningRecord, inference
 from ksched.errors import InputError
-from ksched.traces.rows import Array, Rows
+from ksched.traces.rows import Array, TableRows
 from ksched.traces.schema import SourceFile
 from ksched.traces.signals import headers
 from ksched.traces.signals.headers import Quantity
@@ -341,7 +341,7 @@ def _speed_factor(table: Samples, header: str) -> float:
     return 1.0
 
 
-def unit_factor(rows: Rows, header: str, quantity: Quantity, usual: float) -> float:
+def unit_factor(rows: TableRows, header: str, quantity: Quantity, usual: float) -> float:
     """Return one column's factor, and report it. ``usual`` is the size of the values that have no unit."""
     if quantity.name not in (CARBON, PRICE):
         return 1.0

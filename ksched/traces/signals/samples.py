@@ -14,7 +14,7 @@ import pyarrow.compute as pc
 
 from ksched.common.csv_files import BIDDING_ZONE, column_key
 from ksched.errors import InputError
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.signals import headers
 from ksched.traces.signals.places import is_known_grid
 from ksched.traces.signals.times import Times, find_time_columns, is_further_time, mostly, parse_times
@@ -51,7 +51,7 @@ class Samples:
         ignored: The headers of all other columns.
     """
 
-    rows: Rows
+    rows: TableRows
     time: Coded
     times: Times
     places: dict[str, Coded]
@@ -156,7 +156,7 @@ def _by_signal(values: dict[str, Array], signals: Coded) -> dict[str, Array]:
     return values
 
 
-def _distinct_times(rows: Rows, header: str, time: Coded) -> Rows:
+def _distinct_times(rows: TableRows, header: str, time: Coded) -> TableRows:
     """Return a row for each distinct time, with the line on which it first appears."""
     # Codes are given in the order of first appearance.
     firsts = np.searchsorted(np.maximum.accumulate(time.codes), np.arange(len(time.cells)))
@@ -164,7 +164,7 @@ def _distinct_times(rows: Rows, header: str, time: Coded) -> Rows:
     return replace(rows, lines=lines).with_columns({header: time.cells})
 
 
-def _has_numbers(rows: Rows, header: str) -> bool:
+def _has_numbers(rows: TableRows, header: str) -> bool:
     """Return whether a column is one of values. A known quantity is, so that its invalid cells are errors."""
     cells = rows.text(header).drop_null()
     if not len(cells) or mostly(rows, header, _NUMBER):
@@ -172,7 +172,7 @@ def _has_numbers(rows: Rows, header: str) -> bool:
     return headers.quantity_of(header) is not None and bool(matches(cells, rf"\d|{_NOT_AVAILABLE}").any())
 
 
-def _is_place(rows: Rows, header: str, node_headers: Collection[str]) -> bool:
+def _is_place(rows: TableRows, header: str, node_headers: Collection[str]) -> bool:
     if _is_empty_zone(rows, header):
         return True
     if headers.quantity_of(header) is not None:  # Energinet's PriceArea holds names
@@ -184,18 +184,18 @@ def _is_place(rows: Rows, header: str, node_headers: Collection[str]) -> bool:
     return headers.names_place(header) and (is_shared or column_key(header) in _NUMBERED_PLACES)
 
 
-def _has_grids(rows: Rows, header: str) -> bool:
+def _has_grids(rows: TableRows, header: str) -> bool:
     """Return whether the cells of a column name places, whatever its header."""
     cells = rows.text(header).drop_null().unique().to_pylist() if rows.is_text(header) else []
     return bool(cells) and all(map(is_known_grid, cells))
 
 
-def _is_empty_zone(rows: Rows, header: str) -> bool:
+def _is_empty_zone(rows: TableRows, header: str) -> bool:
     """Return whether a header is itself the place of all rows."""
     return header.startswith(BIDDING_ZONE) and not len(rows.text(header).drop_null())
 
 
-def _numbers(rows: Rows, header: str) -> Array:
+def _numbers(rows: TableRows, header: str) -> Array:
     if not rows.is_text(header):
         return rows.numbers(header)
     cells = pc.replace_substring(rows.columns[column_key(header)], "\N{MINUS SIGN}", "-")

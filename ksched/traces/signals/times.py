@@ -13,7 +13,7 @@ import pyarrow.compute as pc
 
 from ksched.common.csv_files import column_key, refuse_values_as_header
 from ksched.errors import InputError
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.signals import headers
 from ksched.traces.signals.time_zones import StatedZone, is_standard_time, stated_zone
 from ksched.traces.table_reader.cells import Clock
@@ -55,7 +55,7 @@ class TimeColumns(NamedTuple):
     is_end: bool = False
     counts_hours: bool = False
 
-    def cells(self, rows: Rows) -> pa.Array:
+    def cells(self, rows: TableRows) -> pa.Array:
         """Join the columns."""
         if self.clock is None and self.zone is None:
             rows.check_unique(self.main)
@@ -86,7 +86,7 @@ class Times:
     lacks_zone: bool = False
 
 
-def find_time_columns(rows: Rows) -> TimeColumns:
+def find_time_columns(rows: TableRows) -> TimeColumns:
     """Choose the columns of the time. A start is preferred to an end, unless only the end is unambiguous."""
     names = [header for key, header in rows.names.items() if key and not headers.is_publication(header)]
     dated = [header for header in names if has_dates(rows, header)]
@@ -111,16 +111,16 @@ def find_time_columns(rows: Rows) -> TimeColumns:
     return best if _has_own_zone(rows, best.main) else best._replace(zone=zone)
 
 
-def _has_own_zone(rows: Rows, header: str) -> bool:
+def _has_own_zone(rows: TableRows, header: str) -> bool:
     return headers.is_utc(header) or bool(matches(rows.text(header), _OFFSET).any())
 
 
-def _has_zones(rows: Rows, header: str) -> bool:
+def _has_zones(rows: TableRows, header: str) -> bool:
     """Return whether a column names each row's time zone."""
     return column_key(header) in _ZONE_COLUMNS or mostly(rows, header, _ZONE_CELL)
 
 
-def _with_clock(rows: Rows, date: str, names: list[str]) -> TimeColumns:
+def _with_clock(rows: TableRows, date: str, names: list[str]) -> TimeColumns:
     """Complete a column of dates by that of the time of day, if it has none."""
     if _has_clock(rows, date):
         is_interval = matches(rows.text(date), _INTERVAL).any()
@@ -136,29 +136,29 @@ def _with_clock(rows: Rows, date: str, names: list[str]) -> TimeColumns:
     return TimeColumns(date, clock, is_end=headers.is_end(clock))
 
 
-def mostly(rows: Rows, header: str, pattern: str) -> bool:
+def mostly(rows: TableRows, header: str, pattern: str) -> bool:
     """Return whether most of a column's cells that are not empty match a pattern."""
     cells = rows.text(header).drop_null()
     return bool(2 * matches(cells, pattern).sum() > len(cells))
 
 
-def has_dates(rows: Rows, header: str) -> bool:
+def has_dates(rows: TableRows, header: str) -> bool:
     """Return whether a column holds dates, with or without a time of day."""
     return mostly(rows, header, _DATE)
 
 
-def is_further_time(rows: Rows, header: str) -> bool:
+def is_further_time(rows: TableRows, header: str) -> bool:
     """Return whether a column holds times, and so neither values nor places."""
     if _has_zones(rows, header) or (headers.is_time(header) and headers.quantity_of(header) is None):
         return True
     return has_dates(rows, header) or mostly(rows, header, _TIME_OF_DAY)
 
 
-def _has_clock(rows: Rows, header: str) -> bool:
+def _has_clock(rows: TableRows, header: str) -> bool:
     return bool(matches(rows.text(header), _CLOCK).any())
 
 
-def parse_times(distinct: Rows, columns: TimeColumns, clock: Clock) -> Times:
+def parse_times(distinct: TableRows, columns: TimeColumns, clock: Clock) -> Times:
     """Parse the distinct times of a table, which are joined under the main header."""
     header = columns.main
     cells = distinct.columns[column_key(header)]
@@ -202,7 +202,7 @@ def _split_labels(cells: pa.Array) -> tuple[pa.Array, Array]:
     return pa.array(texts, pa.utf8()), labels
 
 
-def _starts_of_hours(rows: Rows, columns: TimeColumns, cells: pa.Array) -> pa.Array:
+def _starts_of_hours(rows: TableRows, columns: TimeColumns, cells: pa.Array) -> pa.Array:
     """Rewrite each date with the number of an hour as the start of that hour. Hours count from 0 or from 1."""
     assert columns.clock is not None
     parts = pd.Series(cells.to_pylist(), dtype=object).str.extract(r"^(.*) (\d\d?)(?:\.0|:00)?$")
@@ -221,7 +221,7 @@ def _starts_of_hours(rows: Rows, columns: TimeColumns, cells: pa.Array) -> pa.Ar
     return pa.array([f"{date} {hour:02.0f}:00" for date, hour in zip(parts[0], hours, strict=True)], pa.utf8())
 
 
-def _zone_of_headers(rows: Rows, columns: TimeColumns, clock: Clock) -> StatedZone:
+def _zone_of_headers(rows: TableRows, columns: TimeColumns, clock: Clock) -> StatedZone:
     """Return the zone that the header of the time of day states, or else that of the date."""
     for header in filter(None, (columns.clock, columns.main)):
         try:
@@ -238,7 +238,7 @@ def _zone_of_headers(rows: Rows, columns: TimeColumns, clock: Clock) -> StatedZo
     return StatedZone(None)
 
 
-def _warn_of_daylight_saving(rows: Rows, header: str, form: str | None, zone: StatedZone, times: Times) -> None:
+def _warn_of_daylight_saving(rows: TableRows, header: str, form: str | None, zone: StatedZone, times: Times) -> None:
     """Warn if the place's clock showed another time than the abbreviation says, as with EST in July."""
     local = _read(replace(rows, notes={}), header, form, zone.region)
     if (local.first_us != times.first_us).any():
@@ -246,7 +246,9 @@ def _warn_of_daylight_saving(rows: Rows, header: str, form: str | None, zone: St
         rows.warn(header, "time-zone", text)
 
 
-def _in_labelled_zone(rows: Rows, header: str, clock: Clock, times: Times, label: str, is_labelled: Array) -> Times:
+def _in_labelled_zone(
+    rows: TableRows, header: str, clock: Clock, times: Times, label: str, is_labelled: Array
+) -> Times:
     """Replace the times of the cells that name their own zone."""
     try:
         zone = stated_zone(f"({label})", clock.timezone).name
@@ -266,7 +268,7 @@ def _in_labelled_zone(rows: Rows, header: str, clock: Clock, times: Times, label
     )
 
 
-def _read(rows: Rows, header: str, time_format: str | None, zone: str | None) -> Times:
+def _read(rows: TableRows, header: str, time_format: str | None, zone: str | None) -> Times:
     units = headers.time_units(header)
     taken = Taken(_TIME, header, units[0] if units else None, has_options=False)
     if len(units) > 1 and not matches(rows.text(header), rf"{_DATE}|{_CLOCK}").any():

@@ -23,7 +23,7 @@ from ksched.common.csv_files import BATCH, column_key, text_lines
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.traces import known_files
-from ksched.traces.rows import Rows, cell_text, matches
+from ksched.traces.rows import TableRows, cell_text, matches
 from ksched.traces.schema import SourceFile
 from ksched.traces.table_reader.json_logs import SACCT_KEYS, json_jobs, sacct_fields
 
@@ -82,7 +82,7 @@ class _Log:
 _Parser = Callable[[Iterable[tuple[int, str]], _Log], Iterator[Record]]
 
 
-def read_log(path: Path) -> Rows | None:
+def read_log(path: Path) -> TableRows | None:
     """Read a log, or a folder of logs in the order of their names. Return None if it is neither.
 
     Raises:
@@ -116,7 +116,7 @@ def read_log(path: Path) -> Rows | None:
         count = nouns.count(len(log.damaged), "line", ",")
         text = f"skipped {count} without a valid record; first: {log.damaged[0]}"
         notes[WarningRecord("damaged-lines", text)] = []
-    rows = Rows(
+    rows = TableRows(
         str(path),
         columns,
         names,
@@ -192,7 +192,7 @@ def _pbs(lines: Iterable[tuple[int, str]], log: _Log) -> Iterator[Record]:
             log.left_out["interrupted runs (type R)" if record[1] == "R" else "records other than a job's end (E)"] += 1
 
 
-def _last_runs(rows: Rows) -> Rows:
+def _last_runs(rows: TableRows) -> TableRows:
     """Keep one record per job or array task. The creation time tells apart jobs whose ID was reused."""
     rows = rows.without(matches(rows.text(PBS_ID), r"\[\]"), "summaries of job arrays")
     jobs = pc.binary_join_element_wise(rows.columns[PBS_ID], rows.text("ctime").fill_null(""), " ")

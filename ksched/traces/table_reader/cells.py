@@ -23,7 +23,7 @@ from ksched.errors import InputError
 from ksched.objects.resources import is_extended
 from ksched.objects.validation.names import qualified_name
 from ksched.traces.build import US_PER_S
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.disk_units import disk_unit
 from ksched.traces.table_reader.sacct_syntax import is_tres, tres_gpus
 from ksched.traces.table_reader.usual_columns import Taken
@@ -77,7 +77,9 @@ _FIRST_SUNDAY = 3
 _CLOCKS_CHANGE_BEFORE = 4
 
 
-def amounts(rows: Rows, taken: Taken, cpu: Array | None = None, memory: Array | None = None) -> tuple[Array, Taken]:
+def amounts(
+    rows: TableRows, taken: Taken, cpu: Array | None = None, memory: Array | None = None
+) -> tuple[Array, Taken]:
     """Read a column in millicores, bytes, GPUs or seconds; NaN for an empty cell.
 
     A cell may have its own unit (``16Gi``, ``500m``, ``1-02:30:00``). ``cpu`` (millicores) is used to check a memory
@@ -108,7 +110,7 @@ def amounts(rows: Rows, taken: Taken, cpu: Array | None = None, memory: Array | 
     return values, replace(taken, unit=unit)
 
 
-def with_unit_of_nodes(rows: Rows, disk: Taken, node_rows: Rows, node_disk: Taken, largest: float) -> Taken:
+def with_unit_of_nodes(rows: TableRows, disk: Taken, node_rows: TableRows, node_disk: Taken, largest: float) -> Taken:
     """Read bare disk requests in GiB if the nodes' bare sizes are, and all fit the ``largest`` (bytes) that way."""
     for table, taken in ((rows, disk), (node_rows, node_disk)):
         if taken.unit is not None or has_units(table, taken.column, *NO_VALUE):
@@ -121,7 +123,7 @@ def with_unit_of_nodes(rows: Rows, disk: Taken, node_rows: Rows, node_disk: Take
     return replace(disk, unit="gib")
 
 
-def per_unit(rows: Rows, taken: Taken, others: Mapping[str, Array]) -> Array:
+def per_unit(rows: TableRows, taken: Taken, others: Mapping[str, Array]) -> Array:
     """Return each row's CPUs or GPUs if the column is an amount for each, such as ``mem_per_cpu``; otherwise ones."""
     if taken.per is None:
         return np.ones(len(rows))
@@ -135,7 +137,7 @@ def per_unit(rows: Rows, taken: Taken, others: Mapping[str, Array]) -> Array:
     return others[taken.per] / (1000 if taken.per == "cpu" else 1)
 
 
-def duration_readings(rows: Rows, taken: Taken) -> dict[str, Array]:
+def duration_readings(rows: TableRows, taken: Taken) -> dict[str, Array]:
     """Read a column in seconds under each unit that it may have, the likeliest first; empty if it states its unit."""
     rows = replace(rows, notes={})
     if taken.unit is not None or pa.types.is_duration(rows.columns[column_key(taken.column)].type):
@@ -148,19 +150,19 @@ def duration_readings(rows: Rows, taken: Taken) -> dict[str, Array]:
     return {}
 
 
-def has_units(rows: Rows, column: str, *words: str) -> bool:
+def has_units(rows: TableRows, column: str, *words: str) -> bool:
     """Return whether some cell has its own unit, or is one of the ``words``."""
     pattern = "|".join([r"(?i)\d\s*[a-zµ%]+$|\d:\d\d", *words])
     return rows.is_text(column) and bool(matches(rows.text(column), pattern).any())
 
 
-def resource_columns(rows: Rows) -> list[str]:
+def resource_columns(rows: TableRows) -> list[str]:
     """List the columns named like an extended resource, such as ``example.com/fpga``."""
     names = filter(_RESOURCE.fullmatch, rows.names.values())
     return [name for name in names if is_extended(name) and qualified_name(name) is None]
 
 
-def extended(rows: Rows, row: Array, more: Mapping[str, Array] | None = None) -> pa.Array | None:
+def extended(rows: TableRows, row: Array, more: Mapping[str, Array] | None = None) -> pa.Array | None:
     """Read the extended resources of the rows at the positions ``row``, and add ``more``; None if there are none."""
     columns = {name: np.nan_to_num(rows.numbers(name))[row] for name in resource_columns(rows)} | dict(more or {})
     if not columns:
@@ -174,7 +176,7 @@ def extended(rows: Rows, row: Array, more: Mapping[str, Array] | None = None) ->
     )
 
 
-def _memory_unit(rows: Rows, taken: Taken, values: Array, cpu: Array | None, memory: Array | None) -> str:
+def _memory_unit(rows: TableRows, taken: Taken, values: Array, cpu: Array | None, memory: Array | None) -> str:
     """Infer the unit from the median of the nonzero values."""
     given = values > 0
     if not given.any():
@@ -194,7 +196,7 @@ def _memory_unit(rows: Rows, taken: Taken, values: Array, cpu: Array | None, mem
     return unit
 
 
-def _with_units(rows: Rows, taken: Taken) -> Array:
+def _with_units(rows: TableRows, taken: Taken) -> Array:
     kind, column, text = taken.meaning.kind, taken.column, rows.numeric_text(taken.column)
     unit = taken.unit or _DEFAULT_UNIT.get(kind, "bytes")
     bare = matches(text, r"^[\d.]*[1-9][\d.]*$")
@@ -209,7 +211,7 @@ def _with_units(rows: Rows, taken: Taken) -> Array:
     return _with_decimal_suffixes(rows, column, text, read) if kind == "memory" else read
 
 
-def _with_decimal_suffixes(rows: Rows, column: str, text: pa.Array, values: Array) -> Array:
+def _with_decimal_suffixes(rows: TableRows, column: str, text: pa.Array, values: Array) -> Array:
     """Read ``1G`` as 10^9 beside ``512Mi``, and warn if only the CPUs are written as in Kubernetes."""
     if not matches(text, rf"\d[{_DECIMAL_SUFFIXES}]$").any():
         return values
@@ -222,7 +224,7 @@ def _with_decimal_suffixes(rows: Rows, column: str, text: pa.Array, values: Arra
     return values
 
 
-def _short_clock_unit(rows: Rows, taken: Taken, text: pa.Array) -> float:
+def _short_clock_unit(rows: TableRows, taken: Taken, text: pa.Array) -> float:
     """Decide whether the 5 of ``5:30`` counts minutes or hours; return that unit in seconds."""
     short = matches(text, _SHORT_CLOCK)
     unit = UNITS["duration"].get(taken.unit or "", 0)
@@ -271,7 +273,7 @@ class Clock:
             except Exception:
                 raise InputError(f"there is no time zone {timezone!r}", hint="for example Asia/Shanghai") from None
 
-    def read(self, rows: Rows, taken: Taken, *, second: bool = False) -> tuple[Array, Array]:
+    def read(self, rows: TableRows, taken: Taken, *, second: bool = False) -> tuple[Array, Array]:
         """Return (microseconds int64[n], present bool[n]).
 
         ``second`` selects the later of the two instants that share a local time when daylight saving ends.
@@ -282,7 +284,7 @@ class Clock:
             self.first_times[taken.column] = (times[:2].copy(), is_present[:2].copy())
         return times, is_present
 
-    def _read_in_some_format(self, rows: Rows, taken: Taken, second: bool) -> tuple[Array, Array]:
+    def _read_in_some_format(self, rows: TableRows, taken: Taken, second: bool) -> tuple[Array, Array]:
         share = _fitting_share(rows, taken.column, self.time_format) if self.time_format else 1
         if share < 0.5:
             with suppress(InputError):  # then the format is at fault, which is reported below
@@ -292,7 +294,7 @@ class Clock:
                 return times
         return self._read(rows, taken, self.time_format, second)
 
-    def _read(self, rows: Rows, taken: Taken, form: str | None, second: bool) -> tuple[Array, Array]:
+    def _read(self, rows: TableRows, taken: Taken, form: str | None, second: bool) -> tuple[Array, Array]:
         column = taken.column
         cells = rows.columns[column_key(column)]
         if pa.types.is_duration(cells.type):
@@ -331,7 +333,7 @@ class Clock:
             rows.note(column, f"{'Unix' if is_unix else 'relative'} times in {unit}")
         return np.rint(np.where(present, seconds, 0) * US_PER_S).astype(np.int64), present
 
-    def _compact_format(self, rows: Rows, taken: Taken, values: Array, given: str | None) -> str | None:
+    def _compact_format(self, rows: TableRows, taken: Taken, values: Array, given: str | None) -> str | None:
         """Return the format if all values are dates without separators, such as 20260302095900."""
         for digits, form in _COMPACT.items():
             if 1990 <= values.min() / 10 ** (digits - 4) <= values.max() / 10 ** (digits - 4) < 2100:
@@ -344,7 +346,7 @@ class Clock:
                     raise InputError(text, where=rows.where, hint=f"{taken.unit_hint('s')}, or --time-format {form}")
         return None
 
-    def _serial_unit(self, rows: Rows, taken: Taken, values: Array) -> str | None:
+    def _serial_unit(self, rows: TableRows, taken: Taken, values: Array) -> str | None:
         """Refuse values that may be serial dates with a time of day, unless an earlier column has settled that."""
         if self.unit is None and _EXCEL_2000 <= np.nanmin(values) <= np.nanmax(values) < _EXCEL_2050:
             problem = "may be an Excel serial date or seconds"
@@ -352,7 +354,9 @@ class Clock:
             rows.note(taken.column, f"whole numbers are seconds; for Excel serial dates, {taken.unit_hint('excel')}")
         return "excel" if self.unit == "excel" else None
 
-    def _dates(self, rows: Rows, column: str, text: pa.Array, form: str | None, second: bool) -> tuple[Array, Array]:
+    def _dates(
+        self, rows: TableRows, column: str, text: pa.Array, form: str | None, second: bool
+    ) -> tuple[Array, Array]:
         text = pc.if_else(matches(text, r"^0$|^0000-00-00"), None, text)
         if form is None:
             text = pc.replace_substring(text, " UTC", "Z")
@@ -390,7 +394,7 @@ class Clock:
         return np.where(present, stamps.to_numpy("datetime64[us]").astype(np.int64), 0), present
 
 
-def _fitting_share(rows: Rows, column: str, form: str) -> float:
+def _fitting_share(rows: TableRows, column: str, form: str) -> float:
     """Return the share of a column's times that fit a format. It is 1 for an invalid format, whose use reports it."""
     cells = rows.text(column)
     cells = cells.filter(matches(cells, "[1-9]"))
@@ -402,7 +406,7 @@ def _fitting_share(rows: Rows, column: str, form: str) -> float:
     return float(fits.mean()) if len(fits) else 0
 
 
-def _format_hint(rows: Rows, column: str) -> str:
+def _format_hint(rows: TableRows, column: str) -> str:
     """Offer the formats in which all dates of a column can be read."""
     cells = rows.text(column)
     cells = cells.filter(matches(cells, "[1-9]")).unique()
@@ -444,7 +448,7 @@ def _named_month(sample: str) -> str | None:
     return sample if all(sample.count(part) == 1 for part in ("%Y", "%b", "%d")) else None
 
 
-def _day_month(rows: Rows, column: str, text: pa.Array) -> str | None:
+def _day_month(rows: TableRows, column: str, text: pa.Array) -> str | None:
     """Infer the format of dates such as 13/02/2025; return None for other dates."""
     found = matches(text, _DAY_MONTH)
     if not found.any():

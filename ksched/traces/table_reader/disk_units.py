@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from ksched.traces.rows import Array, Rows
+from ksched.traces.rows import Array, TableRows
 from ksched.traces.table_reader.usual_columns import Taken, is_kind_of_disk
 from ksched.traces.table_reader.vocabulary import UNITS
 
@@ -16,7 +16,7 @@ _DOUBTFUL_RATIO = 16
 """A disk this many times smaller than the memory beside it suggests a larger unit."""
 
 
-def disk_unit(rows: Rows, taken: Taken, values: Array, as_memory: str, memory: Array | None) -> str:
+def disk_unit(rows: TableRows, taken: Taken, values: Array, as_memory: str, memory: Array | None) -> str:
     """Correct the unit that these positive ``values`` would have as memory. ``memory`` is in bytes.
 
     A node's unit grows until its disk is plausible. A request may be small, so its unit is only doubted.

@@ -12,7 +12,7 @@ import pyarrow as pa
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.objects.apis.scheduling import MAX_USER_PRIORITY
-from ksched.traces.rows import Rows, matches, translated
+from ksched.traces.rows import TableRows, matches, translated
 
 _LEVELS = {
     "lowest": -4, "very_low": -3, "low": -2, "below_normal": -1, "normal": 0, "medium": 0, "standard": 0, "default": 0,
@@ -23,7 +23,7 @@ _SHORT = {"med": "medium", "mid": "medium", "middle": "medium", "hi": "high", "l
 _PRIORITY_HINT = "replace the words by numbers (higher goes first), or ignore the column: --column priority="
 
 
-def is_priority(rows: Rows, column: str) -> bool:
+def is_priority(rows: TableRows, column: str) -> bool:
     """Return whether a column has numbers, or words of a known rank."""
     rows = replace(rows, notes={})
     try:
@@ -35,7 +35,7 @@ def is_priority(rows: Rows, column: str) -> bool:
         return False
 
 
-def ranked_priorities(rows: Rows, column: str) -> pa.Array | None:
+def ranked_priorities(rows: TableRows, column: str) -> pa.Array | None:
     """Rank ``low`` to ``urgent``, ``P9`` to ``P0``, or fractions; None if the column has whole numbers."""
     text = rows.text(column)
     is_word = matches(text, r"\pL") & ~matches(text, r"^[-+]?[\d.,]+[eE][-+]?\d+$")
@@ -63,7 +63,7 @@ def _priority_word(cell: str) -> str:
     return _SHORT.get(word, word)
 
 
-def _ranked_fractions(rows: Rows, column: str) -> pa.Array | None:
+def _ranked_fractions(rows: TableRows, column: str) -> pa.Array | None:
     values = rows.numbers(column)
     if not (values % 1 > 0).any():
         return None

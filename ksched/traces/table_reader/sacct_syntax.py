@@ -12,7 +12,7 @@ from math import comb
 import numpy as np
 
 from ksched.common.csv_files import END, column_key
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 
 REQUEST_FIELDS = {
     "pods": ("node", "alloctres", "nnodes", "allocnodes", "reqtres", "reqnodes"),
@@ -98,7 +98,7 @@ def _quoted_record(keys: Sequence[str], lines: list[str]) -> list[str]:
     return [*io.StringIO(quoted + "\n", newline=""), *["\n"] * len(lines)][: len(lines)]
 
 
-def parse_numbers(rows: Rows, key: str, parse: Callable[[str], float]) -> Array:
+def parse_numbers(rows: TableRows, key: str, parse: Callable[[str], float]) -> Array:
     values, codes = rows.parse(key, parse, text=rows.numeric_text(key))
     return np.asarray(np.array([*values, np.nan])[codes])
 
@@ -119,12 +119,12 @@ def tres_amount(text: str, name: str, bare: float) -> float:
     return sum(slurm_amount(value) for key, value in entries.items() if key.startswith(f"{name}:"))
 
 
-def is_tres(rows: Rows, column: str) -> bool:
+def is_tres(rows: TableRows, column: str) -> bool:
     """Return whether a column has lists such as ``cpu=4,gres/gpu=1``, which are totals over a job's nodes."""
     return rows.is_text(column) and bool(matches(rows.text(column), r"(^|,)(billing|cpu|node|gres/gpu[^,=]*)=\d").any())
 
 
-def tres_gpus(rows: Rows, column: str) -> Array:
+def tres_gpus(rows: TableRows, column: str) -> Array:
     """Read the GPUs in a column of such lists."""
     rows.refuse(matches(rows.text(column), r"(^|,)\s*gpu[:=]"), column, "is not written as gres/gpu=N")
     return parse_numbers(rows, column, partial(tres_amount, name="gres/gpu", bare=1))

@@ -30,7 +30,7 @@ from ksched.common.csv_files import HEADER_WITHIN, Repair, column_key, read_line
 from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces.known_files import refuse_known_file
-from ksched.traces.rows import Rows, cell_text, file_rows
+from ksched.traces.rows import TableRows, cell_text, file_rows
 from ksched.traces.schema import SourceFile
 from ksched.traces.table_reader.batch_logs import read_log
 from ksched.traces.table_reader.sacct_syntax import rejoin_free_text, rejoin_lines
@@ -50,7 +50,7 @@ class ArrowStream(Protocol):
 
 
 Table: TypeAlias = (
-    pd.DataFrame | ArrowStream | Rows | Mapping[str, Any] | Iterable[Mapping[str, Any]] | os.PathLike[str] | str
+    pd.DataFrame | ArrowStream | TableRows | Mapping[str, Any] | Iterable[Mapping[str, Any]] | os.PathLike[str] | str
 )
 """The tables that :func:`ksched.traces.from_jobs` accepts. A string is a path."""
 _JSON = re.compile(rb'(?:\xef\xbb\xbf)?[\s\[]*\{\s*"[^"]*"\s*:')
@@ -68,7 +68,7 @@ def rows_of(
     decimal: str | None = None,
     has_options: bool = True,
     subject: str | None = None,
-) -> Rows:
+) -> TableRows:
     """Read a table. ``called`` names one in memory; the ``usual`` column names identify the header row.
 
     Of a workbook, the sheet that is named after the ``subject`` is preferred. That is ``called`` by default.
@@ -77,18 +77,18 @@ def rows_of(
         source = table if isinstance(table, Sheet) else Path(table)
         rows = _file(source, usual, decimal, called, subject or called)
     else:
-        rows = table if isinstance(table, Rows) else _rows(columns_of(table, called), called, None)
+        rows = table if isinstance(table, TableRows) else _rows(columns_of(table, called), called, None)
     return replace(rows, decimal=decimal or rows.decimal, has_options=has_options and rows.has_options)
 
 
-def row_pieces(table: Table, usual: Collection[str], *, called: str, decimal: str | None = None) -> Iterator[Rows]:
+def row_pieces(table: Table, usual: Collection[str], *, called: str, decimal: str | None = None) -> Iterator[TableRows]:
     """Read a table like :func:`rows_of`, but a large CSV file in pieces, so that its text is never all in memory."""
     if not isinstance(table, str | os.PathLike) or not _is_large_text(Path(table)):
         yield rows_of(table, usual, called=called, decimal=decimal, has_options=False)
         return
     source = SourceFile.of(Path(table))
     for piece in read_text_pieces(Path(table), usual, _PIECE_CELLS):
-        rows = Rows(str(table), piece.columns, piece.names, piece.lines, piece.separator, source)
+        rows = TableRows(str(table), piece.columns, piece.names, piece.lines, piece.separator, source)
         yield replace(rows, decimal=decimal, has_options=False)
 
 
@@ -114,7 +114,7 @@ def as_parquet(table: Table, *, called: str) -> bytes:
     return file.getvalue()
 
 
-def _file(source: Path | Sheet, usual: Collection[str], decimal: str | None, called: str, subject: str) -> Rows:
+def _file(source: Path | Sheet, usual: Collection[str], decimal: str | None, called: str, subject: str) -> TableRows:
     path = Path(source)
     if not path.exists():
         raise InputError("there is no such file", where=str(path))
@@ -136,7 +136,7 @@ def _file(source: Path | Sheet, usual: Collection[str], decimal: str | None, cal
     return file_rows(path, read_text(path, (), usual=usual, repair=Repair(rejoin_lines, rejoin_free_text)))
 
 
-def _workbook(source: Path | Sheet, usual: Collection[str], decimal: str | None, subject: str) -> Rows:
+def _workbook(source: Path | Sheet, usual: Collection[str], decimal: str | None, subject: str) -> TableRows:
     """Read the given sheet, or else the one that suits the table best."""
     path = Path(source)
     sheets = read_sheets(path)
@@ -179,7 +179,7 @@ def _cell_text(value: object, decimal: str | None) -> str:
     return str(value)
 
 
-def _parquet(path: Path) -> Rows:
+def _parquet(path: Path) -> TableRows:
     try:
         with pq.ParquetFile(path) as file:
             table = file.read()
@@ -201,7 +201,7 @@ def _parquet_intervals(cells: pa.ChunkedArray) -> pa.Array:
     return _durations([one and (one[0], one[1], one[2] * 1_000_000) for one in parts])
 
 
-def _rows(given: Columns, where: str, source: SourceFile | None) -> Rows:
+def _rows(given: Columns, where: str, source: SourceFile | None) -> TableRows:
     if not given or not len(given[0][1]):
         raise InputError("has no rows", where=where)
     columns: dict[str, pa.Array] = {}
@@ -212,7 +212,7 @@ def _rows(given: Columns, where: str, source: SourceFile | None) -> Rows:
         names.setdefault(key, name)
         if not columns.setdefault(key, values).equals(values):
             conflicting.add(key)
-    return Rows(where, columns, names, source=source, conflicting=frozenset(conflicting))
+    return TableRows(where, columns, names, source=source, conflicting=frozenset(conflicting))
 
 
 Columns: TypeAlias = list[tuple[str, pa.Array | pa.ChunkedArray]]

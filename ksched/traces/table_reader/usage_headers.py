@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from ksched.common.warning_record import WarningRecord
-from ksched.traces.rows import Rows, matches
+from ksched.traces.rows import TableRows, matches
 from ksched.traces.table_reader.header_words import SPELLINGS, split_header
 from ksched.traces.table_reader.usual_columns import Taken
 from ksched.traces.table_reader.vocabulary import LIMITS, MEANINGS, UNITS, USED
@@ -109,7 +109,7 @@ def share_base(header: str) -> str | None:
 
 
 def find_usage(
-    rows: Rows,
+    rows: TableRows,
     taken: dict[str, Taken],
     ignored: Collection[str],
     chosen: Collection[str],
@@ -139,11 +139,11 @@ def find_usage(
                 taken[name] = replace(taken[name], unit=unit or taken[name].unit)
 
 
-def _has_digits(rows: Rows, column: str) -> bool:
+def _has_digits(rows: TableRows, column: str) -> bool:
     return not rows.is_text(column) or bool(matches(rows.text(column), r"\d").any())
 
 
-def usage_offers(rows: Rows, settled: Collection[str], ignored: Collection[str]) -> Iterator[WarningRecord]:
+def usage_offers(rows: TableRows, settled: Collection[str], ignored: Collection[str]) -> Iterator[WarningRecord]:
     """Name an ``ignored`` column that looks like usage, for each resource whose usage is not ``settled``."""
     offered = set(settled)
     for key in ignored:

@@ -17,7 +17,7 @@ from ksched.common.csv_files import KNOWN_HEADERS, column_key
 from ksched.common.nouns import did_you_mean
 from ksched.common.shell import quoted
 from ksched.errors import InputError
-from ksched.traces.rows import Rows, matches
+from ksched.traces.rows import TableRows, matches
 from ksched.traces.table_reader.header_words import Match, match_phrases, words_of
 from ksched.traces.table_reader.priorities import is_priority
 from ksched.traces.table_reader.vocabulary import (
@@ -209,7 +209,7 @@ def usual_names(meanings: Iterable[Meaning], further: Iterable[str] = ()) -> Usu
 
 
 def assign(
-    rows: Rows, meanings: Iterable[Meaning], columns: Mapping[str, str], units: Mapping[str, str]
+    rows: TableRows, meanings: Iterable[Meaning], columns: Mapping[str, str], units: Mapping[str, str]
 ) -> dict[str, Taken]:
     """Match columns to meanings. ``columns`` (meaning -> column) overrides the header; "" disables a meaning."""
     known = {meaning.name: meaning for meaning in meanings}
@@ -253,7 +253,7 @@ def assign(
     return taken
 
 
-def cells_suit(rows: Rows, meaning: Meaning, key: str) -> bool:
+def cells_suit(rows: TableRows, meaning: Meaning, key: str) -> bool:
     """Tell whether a column that only its words name can have a meaning. ``lifetimes`` tests times against others."""
     if meaning.kind in ("time", "duration"):
         return False
@@ -271,7 +271,7 @@ def cells_suit(rows: Rows, meaning: Meaning, key: str) -> bool:
     return bool(is_amount.any() or not len(cells))
 
 
-def _is_plausible(rows: Rows, meaning: Meaning, column: str) -> bool:
+def _is_plausible(rows: TableRows, meaning: Meaning, column: str) -> bool:
     """Tell by its cells whether a column with a vague header has this meaning."""
     name = meaning.name
     if name == "event":  # recognized together with the identifier, by the way in which rows pair up
@@ -311,7 +311,7 @@ def is_kind_of_disk(column: str) -> bool:
     return _letters(column_key(column)) in _KINDS_OF_DISK
 
 
-def _is_disk(rows: Rows, column: str, cpu: Taken | None) -> bool:
+def _is_disk(rows: TableRows, column: str, cpu: Taken | None) -> bool:
     """Tell the size of a disk from its kind, a path or a flag."""
     if column in rows.conflicting:  # the import refuses it if it is read
         return True
@@ -327,7 +327,7 @@ def _is_disk(rows: Rows, column: str, cpu: Taken | None) -> bool:
     return True
 
 
-def rival_columns(rows: Rows, meaning: Meaning, ignored: Iterable[str]) -> list[str]:
+def rival_columns(rows: TableRows, meaning: Meaning, ignored: Iterable[str]) -> list[str]:
     """List the ignored columns, given by key, whose headers name this meaning."""
     ignored = list(ignored)
     found = {key for find in _FINDERS for key, _ in find(rows.names, meaning, ignored)}

@@ -16,7 +16,7 @@ from ksched_plugins.capacity import FreeCapacity
 NO_DEVICE = -1
 
 
-class Choice(NamedTuple):
+class PodOnNode(NamedTuple):
     """A pod on a node; ``device`` is the GPU it shares there, ``NO_DEVICE`` for a pod that shares none."""
 
     pod: int
@@ -27,13 +27,13 @@ class Choice(NamedTuple):
 class Programme:
     """Places as many of ``pods`` as possible into ``capacity``, each on a node that it ``fits``, bool[pods, nodes].
 
-    A variable is 0 or 1 and stands for a :class:`Choice`, or for opening a wholly free GPU to shares.
+    A variable is 0 or 1 and stands for a :class:`PodOnNode`, or for opening a wholly free GPU to shares.
     """
 
     def __init__(self, pods: Sequence[PodView], fits: BoolArray, capacity: FreeCapacity) -> None:
         self._pods = pods
         self._free_during = capacity
-        self._variables: list[Choice | None] = []
+        self._variables: list[PodOnNode | None] = []
         self._values: list[float] = []
         """The objective coefficients, to be maximized."""
         self._limits: dict[Hashable, tuple[int, float]] = {}
@@ -55,7 +55,7 @@ class Programme:
         shares = gpu is not None and gpu.milli < WHOLE and capacity.has_devices
         devices = np.flatnonzero(capacity.devices[row] >= gpu.milli).tolist() if gpu and shares else [NO_DEVICE]
         for device in devices:
-            variable = self._variable(Choice(i, row, device), value)
+            variable = self._variable(PodOnNode(i, row, device), value)
             self._limit(("pod", i), 1, variable, 1)
             for resource, amount in enumerate(capacity.request_of(self._pods[i])):
                 if amount:
@@ -77,7 +77,7 @@ class Programme:
             self._limit(("GPU", row, device), 0, variable, -1)
             self._limit(("free GPUs", row), self._free_during.wholly_free(row), variable, 1)
 
-    def _variable(self, placement: Choice | None, value: float) -> int:
+    def _variable(self, placement: PodOnNode | None, value: float) -> int:
         self._variables.append(placement)
         self._values.append(value)
         return len(self._values) - 1
@@ -86,7 +86,7 @@ class Programme:
         number, _ = self._limits.setdefault(constraint, (len(self._limits), limit))
         self._entries.append((factor, number, variable))
 
-    def solve(self, search_limit: int) -> list[Choice] | None:
+    def solve(self, search_limit: int) -> list[PodOnNode] | None:
         """Return the best plan, or None if none was found within the search limit."""
         if not self._variables:
             return []

@@ -10,7 +10,7 @@ from unittest.mock import patch
 import pytest
 
 from ksched.framework.jobs.capacity import CapacityModel
-from ksched.framework.jobs.planner import Planner
+from ksched.framework.jobs.planner import JobPlanner
 from ksched.testing import check_plugin
 from ksched_plugins.backfilling.backfill import Backfill
 from tests.unit.experiments.small import GIB, S, columns, make_trace, run_one
@@ -141,7 +141,7 @@ def test_jobs_of_many_pods_are_backfilled_as_a_whole(tmp_path):
 def test_skipping_plans_while_no_job_fits_changes_no_start(tmp_path, monkeypatch, gangs):
     def counted(folder):
         folder.mkdir()
-        with patch.object(Planner, "call_policies", autospec=True, side_effect=Planner.call_policies) as plan:
+        with patch.object(JobPlanner, "call_policies", autospec=True, side_effect=JobPlanner.call_policies) as plan:
             return simulated(folder, drawn(3), 1, 1, nodes=5 if gangs else 1, gangs=gangs), plan.call_count
 
     starts, plans = counted(tmp_path / "skipping")

@@ -13,7 +13,7 @@ import ksched
 from ksched.errors import InputError, PluginError
 from ksched.experiments.inspection.reopen import equals, find_pod, find_run
 from ksched.experiments.inspection.stored import stored_life
-from ksched.framework.jobs.planner import Planner
+from ksched.framework.jobs.planner import JobPlanner
 from ksched.testing import PluginContractError, check_plugin
 from ksched_plugins.job_policies.max_min_fairness import max_min_shares
 from ksched_plugins.plugin_args import PluginArgs
@@ -322,7 +322,7 @@ def test_arrivals_behind_a_blocked_queue_need_no_plan_and_give_the_same_tables(t
     for name in ("Fifo", f"{__name__}:AlwaysPlanning"):
         (folder := tmp_path / str(len(outputs))).mkdir()
         policy = {"plugins": [name], "args": {"Fifo": {"headOfLine": True}}}
-        with patch.object(Planner, "call_policies", autospec=True, side_effect=Planner.call_policies) as plan:
+        with patch.object(JobPlanner, "call_policies", autospec=True, side_effect=JobPlanner.call_policies) as plan:
             outputs.append(run(folder, "", jobs, [{}] * 4, policy=policy, cluster={"full_model": full_model}))
         plans.append(plan.call_count)
     assert outputs[0].tables == outputs[1].tables
@@ -364,7 +364,7 @@ def test_no_plan_is_made_for_jobs_that_only_fragmentation_keeps_waiting():
     """Each node keeps 3 of its 8 cores free for a while, so that the totals suffice for 4 and no node does."""
     jobs = [{"job": f"first{number}", "submit": 0, "run": 1000, "cpu": 5} for number in range(2)]
     jobs += [{"job": f"later{number}", "submit": 1 + number, "run": 10, "cpu": 4} for number in range(4)]
-    with patch.object(Planner, "call_policies", autospec=True, side_effect=Planner.call_policies) as plan:
+    with patch.object(JobPlanner, "call_policies", autospec=True, side_effect=JobPlanner.call_policies) as plan:
         nodes = pd.DataFrame({"name": ["a", "b"], "cpu": 8})
         result = ksched.evaluate(["Fifo"], pd.DataFrame(jobs), nodes=nodes, jobs=1, progress=False)
     assert sorted(result.table("jobs").wait_s) == [0, 0, 996, 997, 998, 999]

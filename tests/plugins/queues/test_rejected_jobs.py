@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 import ksched
-from ksched.framework.jobs.planner import Planner
+from ksched.framework.jobs.planner import JobPlanner
 
 
 class TwoAtOnce:
@@ -100,8 +100,8 @@ def test_the_queue_retries_the_jobs_of_a_policy_that_does_not_ask_again():
 
 def test_the_retries_of_one_instant_share_their_plans(monkeypatch):
     times = []
-    plan = Planner.plan
-    monkeypatch.setattr(Planner, "plan", lambda planner, now: times.append(now) or plan(planner, now))
+    plan = JobPlanner.plan
+    monkeypatch.setattr(JobPlanner, "plan", lambda planner, now: times.append(now) or plan(planner, now))
     jobs = [{"job": f"j{number}", "submit": number, "run": 100 - number, "cpu": 0.1} for number in range(30)]
     assert starts(evaluate(["ShortestJobFirst", OneAtOnce], jobs, {}))["j29"] == 100
     assert 0 < times.count(100 * 10**9) <= 4

@@ -14,7 +14,7 @@ from ksched.benchmark.suite import Suite, load_suite
 from ksched.errors import InputError
 from ksched.experiments.identity import canonical_json, sha256
 from ksched.experiments.inline import Inputs
-from ksched.report.analysis.measures import Measures, Record
+from ksched.report.analysis.measures import Measures, PolicyRecord
 from ksched.report.analysis.work import Work
 
 SUITE = load_suite()
@@ -22,7 +22,7 @@ STAGES = [load_suite(version, stage) for version, stages in SUITE.stages.items()
 
 
 def card(values, work=1.0):
-    done = {"default": Record({"1": Measures()}), "mine": Record({"1": Measures(Work(work, work))})}
+    done = {"default": PolicyRecord({"1": Measures()}), "mine": PolicyRecord({"1": Measures(Work(work, work))})}
     measured = Measurements({"default": [100, 200, 400], "mine": values}, done)
     return Scorecard("mine", "mine", dict.fromkeys(SUITE.scored, measured), Path())
 

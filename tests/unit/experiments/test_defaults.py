@@ -8,7 +8,7 @@ import pytest
 from ksched.experiments.study.defaults import resolve
 from ksched.experiments.study.facts import Fact, Purpose, Stops, Waits
 from ksched.experiments.study.loading import given_experiment
-from ksched.experiments.study.planner import Planner
+from ksched.experiments.study.planner import StudyPlanner
 from ksched.question import FEW_WAITING
 from ksched.traces import from_jobs, write_trace
 from tests.unit.experiments.small import experiment_file
@@ -27,7 +27,7 @@ def planner_of(tmp_path):
         folder = Path(mkdtemp(dir=tmp_path))
         write_trace(from_jobs(jobs, {"cores": [1, 1]}), folder / "trace")
         path = experiment_file(folder, **{"defaults": None, "axes": {"policy": policies}} | keys)
-        return Planner(given_experiment(path), purpose=purpose)
+        return StudyPlanner(given_experiment(path), purpose=purpose)
 
     return read
 

@@ -11,10 +11,10 @@ from ksched.tables import NodeView, PodView
 from ksched.tables.usage_history import STEP, showing
 from ksched.testing import make_node, make_pod, make_table
 from ksched.traces.kubernetes.measurements import WHOLE_POD
-from ksched.traces.prometheus.pod_series import Owner
+from ksched.traces.prometheus.pod_series import SeriesOwner
 
 DAY = 288
-WEB = Owner("ReplicaSet", "default", "web")
+WEB = SeriesOwner("ReplicaSet", "default", "web")
 HASH = "pod-template-hash"
 
 
@@ -154,7 +154,7 @@ def test_reading_more_days_than_are_kept_warns_once(history, logged):
 def test_the_api_and_prometheus_name_the_same_service(controller, labels, parent, expected):
     def owner(text):
         kind, name = text.split("/")
-        return Owner(kind, "default", name)
+        return SeriesOwner(kind, "default", name)
 
     service = service_of_pod(replica(controller=controller, labels=labels))
     assert service.name == expected

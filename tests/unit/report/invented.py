@@ -12,7 +12,7 @@ import pandas as pd
 from ksched.report.analysis.collection import Collected
 from ksched.report.analysis.comparison import PAIR_COLUMNS, Comparison, _among_variants, _estimates, _frame
 from ksched.report.analysis.limits import limit_table
-from ksched.report.analysis.measures import Measures, Reading, Record, Records
+from ksched.report.analysis.measures import Measures, PolicyRecord, Reading, Records
 from ksched.report.analysis.rules import Rules
 from ksched.report.analysis.work import Work
 from ksched.report.answer import building
@@ -45,7 +45,7 @@ def record(metrics, limits, work=Work(1.0, 1.0), rules=Rules()):  # noqa: B008
             values = {part: seeds[seed] for name, _, part, seeds in named if name == limit.metric.name}
             readings[limit.key] = Reading({part: value for part, value in values.items() if limit.part in ("", part)})
         by_seed[str(seed)] = Measures(work, rules, readings)
-    return Record(by_seed)
+    return PolicyRecord(by_seed)
 
 
 def invented(

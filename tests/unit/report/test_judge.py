@@ -5,7 +5,7 @@ import math
 import pytest
 
 from ksched.report.analysis.judge import Breach, Shortfall, judge
-from ksched.report.analysis.measures import Measures, Reading, Record
+from ksched.report.analysis.measures import Measures, PolicyRecord, Reading
 from ksched.report.analysis.rules import Conflict, Rules, Violation
 from ksched.report.analysis.work import Work
 from ksched.report.data.windows import ALL_WINDOWS
@@ -105,7 +105,7 @@ def test_a_limit_without_a_part_holds_for_each():
 
 
 def test_a_stated_limit_that_cannot_be_checked_is_not_met():
-    unmeasured = Record({"0": Measures()})
+    unmeasured = PolicyRecord({"0": Measures()})
     assert judge(unmeasured, unmeasured, METRICS["energy"], table()) is None
     assert judge(unmeasured, unmeasured, None, table(risk_limits={"job_wait_mean": None})) is None
     assert math.isnan(judge(unmeasured, unmeasured, None, table(risk_limits={"job_wait_mean": 5})).value)
@@ -120,7 +120,7 @@ def test_the_trace_itself_decides_where_it_was_replayed():
 
     def waits(**by_seed):
         readings = {seed: {"risk_limits.job_wait_mean": Reading({"": wait})} for seed, wait in by_seed.items()}
-        return Record({seed: Measures(readings=own) for seed, own in readings.items()})
+        return PolicyRecord({seed: Measures(readings=own) for seed, own in readings.items()})
 
     other = waits(a=10, b=10, **{ALL_WINDOWS: 10})
     assert judge(waits(a=10, b=13), other, None, limits).value == 11.5

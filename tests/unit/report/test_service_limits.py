@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 
 from ksched.report.analysis.judge import harmed_services, judge
-from ksched.report.analysis.measures import Measures, Reading, Record
+from ksched.report.analysis.measures import Measures, PolicyRecord, Reading
 
 from .invented import table
 
@@ -24,7 +24,7 @@ def records(replicates):
             by_seed[str(seed)] = Measures(
                 readings={"risk_limits.service_outage": Reading({}), f"risk_limits.{OUTAGE}": Reading(seconds, 60)}
             )
-    return Record(own), Record(baseline)
+    return PolicyRecord(own), PolicyRecord(baseline)
 
 
 def bar(replicates, **keys):

@@ -13,7 +13,7 @@ from ksched.errors import InputError
 from ksched.experiments.study.flags import TraceStudy
 from ksched.report.analysis.judge import judge
 from ksched.report.analysis.limits import NO_LIMITS
-from ksched.report.analysis.measures import Measures, Record
+from ksched.report.analysis.measures import Measures, PolicyRecord
 from ksched.report.analysis.rules import Rules, Violation
 from ksched.traces import write_trace
 from ksched_plugins.kubernetes.taint_toleration import TaintToleration
@@ -193,11 +193,13 @@ def test_tuning_keeps_the_quotas_of_its_baseline(tmp_path, studies, best):
 
 
 SPLIT = Violation("gangs", "2 gangs")
-SPLITTING = Record({"1": Measures(rules=Rules(violations=(SPLIT,)))})
+SPLITTING = PolicyRecord({"1": Measures(rules=Rules(violations=(SPLIT,)))})
 
 
 def test_a_scorecard_gives_no_speedup():
-    measured = Measurements({DEFAULT: [100], "mine": [10]}, {DEFAULT: Record({"1": Measures()}), "mine": SPLITTING})
+    measured = Measurements(
+        {DEFAULT: [100], "mine": [10]}, {DEFAULT: PolicyRecord({"1": Measures()}), "mine": SPLITTING}
+    )
     assert measured.violation("mine") == SPLIT
     assert measured.speedup("mine") == pytest.approx(float("nan"), nan_ok=True)
 

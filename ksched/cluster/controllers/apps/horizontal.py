@@ -49,7 +49,7 @@ _UNAVAILABLE = Proposal(-1, "", {"type": ""})
 """Keeps the place of an unavailable metric in the status, which is read by position."""
 
 
-class Decision(NamedTuple):
+class ScaleDecision(NamedTuple):
     """A replica count and its reason. ``is_settled``: the next sync decides the same unless something changes."""
 
     replicas: int
@@ -131,7 +131,7 @@ class HorizontalPodAutoscalerController(Controller):
         builder.change(desired_replicas=decision.replicas, current_metrics=decision.metrics)
         return builder.status, decision.is_settled and decision.replicas == current
 
-    def _decide(self, autoscaler: HorizontalPodAutoscaler, target: Any, builder: _Status) -> Decision:
+    def _decide(self, autoscaler: HorizontalPodAutoscaler, target: Any, builder: _Status) -> ScaleDecision:
         """Compute the desired replica count from the bounds and metrics."""
         spec, current = autoscaler.spec, target.spec.replicas or 0
         history = self._histories.setdefault(autoscaler.key, History(self._kernel.now, current))
@@ -140,11 +140,11 @@ class HorizontalPodAutoscalerController(Controller):
         if current == 0:
             message = "scaling is disabled since the replica count of the target is zero"
             builder.condition("ScalingActive", "False", "ScalingDisabled", message)
-            return Decision(0)
+            return ScaleDecision(0)
         if current > most:
-            return Decision(most, "Current number of replicas above Spec.MaxReplicas")
+            return ScaleDecision(most, "Current number of replicas above Spec.MaxReplicas")
         if current < fewest:
-            return Decision(fewest, "Current number of replicas below Spec.MinReplicas")
+            return ScaleDecision(fewest, "Current number of replicas below Spec.MinReplicas")
         proposals = self._proposals(autoscaler, target, current)
         best = max(proposals, key=lambda proposal: proposal.replicas)
         message = f"the HPA was able to successfully calculate a replica count from {best.metric}"
@@ -154,9 +154,11 @@ class HorizontalPodAutoscalerController(Controller):
         builder.condition("ScalingLimited", str(verdict.is_limited), *verdict.limited)
         reason = f"{best.metric} above target" if best.replicas > current else "All metrics below target"
         is_settled = best.replicas == current or verdict.limited[0] in ("TooFewReplicas", "TooManyReplicas")
-        return Decision(verdict.replicas, reason, [proposal.current for proposal in proposals], is_settled)
+        return ScaleDecision(verdict.replicas, reason, [proposal.current for proposal in proposals], is_settled)
 
-    def _rescale(self, autoscaler: HorizontalPodAutoscaler, target: Any, decision: Decision, builder: _Status) -> Any:
+    def _rescale(
+        self, autoscaler: HorizontalPodAutoscaler, target: Any, decision: ScaleDecision, builder: _Status
+    ) -> Any:
         """Set the replica count and return whether the request failed."""
         wanted = decision.replicas
         _, error = yield call(self._client.scale, type(target), autoscaler.namespace, target.name, wanted)

@@ -42,7 +42,7 @@ _DOWN_BY_DEFAULT = ScalingRules(
 _STABILIZED = "recent recommendations were {} than current one, applying the {} recent recommendation"
 
 
-class Verdict(NamedTuple):
+class ScaleVerdict(NamedTuple):
     """A replica count with the (reason, message) of the resulting conditions."""
 
     replicas: int
@@ -104,7 +104,7 @@ class History:
 
     def verdict(
         self, now: int, current: int, wanted: int, bounds: tuple[int, int], behavior: ScalingBehavior | None
-    ) -> Verdict:
+    ) -> ScaleVerdict:
         """Return a recommendation after stabilization, the limits of the scaling policies, and the bounds."""
         up = _with_defaults(behavior.scale_up if behavior is not None else None, _UP_BY_DEFAULT)
         down = _with_defaults(behavior.scale_down if behavior is not None else None, _DOWN_BY_DEFAULT)
@@ -122,7 +122,7 @@ class History:
         self._recommended = [(time, count) for time, count in self._recommended if time >= now - longest]
         self._recommended.append((now, wanted))
         replicas, limit = self._within(now, current, stable, bounds, None if behavior is None else (up, down))
-        return Verdict(replicas, able, limit, replicas != stable)
+        return ScaleVerdict(replicas, able, limit, replicas != stable)
 
     def _since(self, now: int, seconds: int | None) -> list[int]:
         """Return the recommendations of the last ``seconds``."""

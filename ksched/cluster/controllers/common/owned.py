@@ -16,7 +16,7 @@ from ksched.cluster.controllers.common.context import Context
 from ksched.cluster.controllers.common.events import WARNING
 from ksched.cluster.controllers.common.pods import controller_reference, referred
 from ksched.cluster.controllers.common.status import keep_owners, patch_field
-from ksched.cluster.controllers.common.workqueue import Answer, call, in_batches, unless_gone
+from ksched.cluster.controllers.common.workqueue import ApiReply, call, in_batches, unless_gone
 from ksched.objects.machinery.meta import KubeObject
 from ksched.objects.machinery.selectors import LabelSelectorMatcher, matcher_of
 from ksched.sim.kernel import Kernel
@@ -277,7 +277,7 @@ class Owned:
                 failure = failure or error
         return gone, failure
 
-    def report_deletions(self, key: str, objects: Sequence[KubeObject], answers: Sequence[Answer]) -> None:
+    def report_deletions(self, key: str, objects: Sequence[KubeObject], answers: Sequence[ApiReply]) -> None:
         """Record events for successful and failed pod deletions."""
         if self._events.enabled:
             for obj, (_, error) in zip(objects, answers, strict=True):

@@ -22,7 +22,7 @@ from ksched.sim.kernel import SECOND, Kernel, Timer
 # ``(result, error)`` (or a list of them):
 #
 #     created, error = yield call(client.create, pod)
-Answer = tuple[Any, ApiError | None]
+ApiReply = tuple[Any, ApiError | None]
 Call = Callable[[Then], object]
 Steps = Generator[Call | Sequence[Call], Any, None]
 GONE = (404, 409)
@@ -83,7 +83,7 @@ def pause(kernel: Kernel, delay: int) -> Call:
 
 def in_batches(calls: Sequence[Call]) -> Any:
     """Issue calls in batches of 1, 2, 4 ... until one fails, and return the responses (slowStartBatch)."""
-    answers: list[Answer] = []
+    answers: list[ApiReply] = []
     size = 1
     while len(answers) < len(calls):
         batch = yield calls[len(answers) : len(answers) + size]
@@ -111,7 +111,7 @@ def run(steps: Steps, done: Callable[[ApiError | None], object], answer: Any = N
 
 
 def _together(steps: Steps, calls: Sequence[Call], done: Callable[[ApiError | None], object]) -> None:
-    answers: list[Answer] = [(None, None)] * len(calls)
+    answers: list[ApiReply] = [(None, None)] * len(calls)
     missing = len(calls)
     if not missing:
         run(steps, done, answers)

@@ -31,7 +31,7 @@ from ksched.experiments.study.draft import Draft
 from ksched.experiments.study.facts import Fact, Facts, Message, Purpose
 from ksched.experiments.study.flags import title_of
 from ksched.experiments.study.policy_traits import Baseline
-from ksched.experiments.study.request import Request
+from ksched.experiments.study.request import StudyRequest
 from ksched.question import Question
 from ksched.runs.policies.names import DEFAULT
 
@@ -70,7 +70,7 @@ class Study(NamedTuple):
     panel: policies.Fragments
 
 
-def resolve(request: Request, model: Model, measured: Mapping[Fact, Any]) -> Study:
+def resolve(request: StudyRequest, model: Model, measured: Mapping[Fact, Any]) -> Study:
     """Choose what the user left open. Nothing is simulated: where a fact is unknown, the usual case is assumed."""
     obstacles = obstacles_of(request, model)
     for label, policy in request.policies.items():
@@ -135,7 +135,7 @@ def resolve(request: Request, model: Model, measured: Mapping[Fact, Any]) -> Stu
     )
 
 
-def _name_subjects(draft: Draft, request: Request, question: Question) -> None:
+def _name_subjects(draft: Draft, request: StudyRequest, question: Question) -> None:
     """Tell a report which policies are the user's, among those that were added."""
     draft.keys.setdefault("question", title(request, question, request.baseline))
     draft.keys.pop("focus", None)

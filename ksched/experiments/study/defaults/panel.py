@@ -12,7 +12,7 @@ from typing import NamedTuple
 from ksched.experiments.study.defaults.model import source_of_estimates
 from ksched.experiments.study.defaults.question import stops
 from ksched.experiments.study.facts import Fact, Facts
-from ksched.experiments.study.request import Request
+from ksched.experiments.study.request import StudyRequest
 from ksched.question import (
     BY_CARBON,
     BY_DEADLINES,
@@ -131,7 +131,7 @@ class Panel(NamedTuple):
         return [one.name for one in self.members if with_orders or one.kind in (Kind.SPECIALIST, Kind.SCORE)]
 
 
-def panel_of(request: Request, facts: Facts, question: Question) -> Panel:
+def panel_of(request: StudyRequest, facts: Facts, question: Question) -> Panel:
     """Select the members whose input exists, and the usual rivals among them."""
     conditions = _conditions(request, facts, question)
     members = tuple(member for member in PANEL if not member.needs or member.needs in conditions)
@@ -145,7 +145,7 @@ def panel_of(request: Request, facts: Facts, question: Question) -> Panel:
     return Panel(members, usual, of_topic, shown)
 
 
-def _conditions(request: Request, facts: Facts, question: Question) -> set[str]:
+def _conditions(request: StudyRequest, facts: Facts, question: Question) -> set[str]:
     """Name what a study has, and which members can use."""
     conditions = set(request.inputs)
     if question.topic in (OVERLOAD, OUTAGES, TRAFFIC):

@@ -19,7 +19,7 @@ from ksched.experiments.study.policy_traits import (
     preference_scores,
     with_preferences,
 )
-from ksched.experiments.study.request import Request
+from ksched.experiments.study.request import StudyRequest
 from ksched.framework.protocols import REQUESTS
 from ksched.question import PLACEMENT, PREFERENCES, Question
 from ksched.report.analysis.panel import Ranking
@@ -50,7 +50,7 @@ Fragments = dict[str, dict[str, Any]]
 """Policies by label."""
 
 
-def with_given_roles(request: Request) -> Request:
+def with_given_roles(request: StudyRequest) -> StudyRequest:
     """Assign the roles that follow from the user's keys. A single policy is under study, and may get a baseline."""
     if not request.compares_policies:
         return request
@@ -64,7 +64,7 @@ def with_given_roles(request: Request) -> Request:
     return request.with_roles(baseline, given.focus or labels)
 
 
-def choose_baseline(request: Request, facts: Facts, asked: Asked) -> tuple[Baseline, list[Step]]:
+def choose_baseline(request: StudyRequest, facts: Facts, asked: Asked) -> tuple[Baseline, list[Step]]:
     """Return the policy that the others are compared with."""
     label = request.baseline
     option = advice(request.given, "--baseline", "baseline")
@@ -89,7 +89,7 @@ def choose_baseline(request: Request, facts: Facts, asked: Asked) -> tuple[Basel
     return baseline, choices
 
 
-def _usual_baseline(request: Request, facts: Facts, asked: Asked) -> tuple[str, str]:
+def _usual_baseline(request: StudyRequest, facts: Facts, asked: Asked) -> tuple[str, str]:
     usual = (DEFAULT, "it is kube-scheduler's default profile")
     if request.studies_quotas:
         return DEFAULT, "it has the recorded quotas"
@@ -117,18 +117,18 @@ def _usual_baseline(request: Request, facts: Facts, asked: Asked) -> tuple[str, 
     return usual
 
 
-def _is_about_packing(request: Request, question: Question) -> bool:
+def _is_about_packing(request: StudyRequest, question: Question) -> bool:
     """Return whether the nodes in use are in question. The saving in a running cluster is measured against today."""
     return question.topic is PLACEMENT and not request.traits.is_running_today
 
 
-def _listed_as(request: Request, name: str) -> str:
+def _listed_as(request: StudyRequest, name: str) -> str:
     """Return the label under which the user listed a shipped policy; "" if there is none."""
     keys = fragment_of_names(name.split("+"))
     return next((label for label, policy in request.policies.items() if policy.keys == keys), "")
 
 
-def complete_all(request: Request, baseline: Baseline, fragments: Fragments) -> tuple[Fragments, list[Step]]:
+def complete_all(request: StudyRequest, baseline: Baseline, fragments: Fragments) -> tuple[Fragments, list[Step]]:
     """Give the user's policies what they leave to the baseline."""
     completed = dict(fragments)
     choices: list[Step] = []
@@ -152,7 +152,7 @@ class Rivals(NamedTuple):
     choices: list[Step]
 
 
-def choose_rivals(request: Request, facts: Facts, question: Question, baseline: Baseline, model: Model) -> Rivals:
+def choose_rivals(request: StudyRequest, facts: Facts, question: Question, baseline: Baseline, model: Model) -> Rivals:
     """Return the default profile and the policies to beat, unless the user listed them."""
     lineup = _Lineup(request, baseline)
     if _shows_default(request):
@@ -188,7 +188,7 @@ def choose_rivals(request: Request, facts: Facts, question: Question, baseline: 
     return lineup.rivals(facts, members, reason)
 
 
-def _scaler_of(request: Request, baseline: Baseline, model: Model) -> str:
+def _scaler_of(request: StudyRequest, baseline: Baseline, model: Model) -> str:
     """Return the kind of autoscaler that the policies of a study run under."""
     stated = [baseline.autoscaler, *request.cluster_values("autoscaling.scaler")]
     kinds = [scaler.get("kind") if isinstance(scaler, dict) else scaler for scaler in stated]
@@ -199,7 +199,7 @@ def _scaler_of(request: Request, baseline: Baseline, model: Model) -> str:
     return "karpenter" if next(filter(None, kinds), None) == "karpenter" else "cluster-autoscaler"
 
 
-def _shows_default(request: Request) -> bool:
+def _shows_default(request: StudyRequest) -> bool:
     """Return whether to add the default profile, which is what a cluster runs today."""
     if request.is_search or (request.keys.get("baseline") and request.given.rivals is not None):
         return False
@@ -212,7 +212,7 @@ def _shows_default(request: Request) -> bool:
 class _Lineup:
     """Built-in policies by label, each completed from the baseline. A policy that a study has is not added again."""
 
-    def __init__(self, request: Request, baseline: Baseline) -> None:
+    def __init__(self, request: StudyRequest, baseline: Baseline) -> None:
         self._request = request
         self.baseline = baseline
         self._movers: list[str] = []
@@ -252,7 +252,7 @@ class _Lineup:
         return Rivals(self.fragments, tuple(self._movers), panel, self._choices)
 
 
-def _is_refused(request: Request, name: str) -> bool:
+def _is_refused(request: StudyRequest, name: str) -> bool:
     """Return whether a policy has to see all jobs, which several schedulers do not."""
     if all(instances == 1 for instances in request.cluster_values("scheduler.instances")):
         return False
@@ -263,7 +263,7 @@ def _orders_jobs(name: str) -> bool:
     return any(orders_jobs(part, "rivals") for part in name.removesuffix(WITH_PREFERENCES).split("+"))
 
 
-def _measures_panel(request: Request, question: Question) -> bool:
+def _measures_panel(request: StudyRequest, question: Question) -> bool:
     """Return whether a replay can rank the panel at a small cost."""
     metric = request.metrics.known.get(question.metric)
     if metric is None or metric.better == "none":
@@ -276,7 +276,7 @@ def _measures_panel(request: Request, question: Question) -> bool:
 
 
 def _ranked_panel(
-    request: Request, facts: Facts, baseline: Baseline, panel: Panel, usual: list[str]
+    request: StudyRequest, facts: Facts, baseline: Baseline, panel: Panel, usual: list[str]
 ) -> tuple[Fragments, Ranking | None]:
     """Return the members of a study's panel by label, and their ranking once that has been measured."""
     orders = [policy for policy in request.schedulers if policy.orders_jobs and request.is_timed]
@@ -308,7 +308,7 @@ def _best_order_and_score(ranking: Ranking, panel: Panel, otherwise: str) -> str
 
 
 def _usual_rivals(
-    request: Request, facts: Facts, question: Question, lineup: _Lineup, panel: Panel, scaler: str
+    request: StudyRequest, facts: Facts, question: Question, lineup: _Lineup, panel: Panel, scaler: str
 ) -> list[str]:
     """Name a rival that sizes pods, orders jobs, places pods or moves them, as each policy under study does."""
     choices = [] if request.studied else [panel.usual_rivals(orders_jobs=False, chooses_nodes=True)]
@@ -333,7 +333,7 @@ def _usual_rivals(
     return names + [name for point, name in by_point.items() if point in points]
 
 
-def _surveyed_policies(request: Request, question: Question, panel: Panel) -> list[str]:
+def _surveyed_policies(request: StudyRequest, question: Question, panel: Panel) -> list[str]:
     if request.workload.has_node_groups:  # these replays are slow, and a spreading score cannot win
         scores = ["best-fit"]
     elif request.traits.is_running_today:
@@ -349,7 +349,7 @@ def _surveyed_policies(request: Request, question: Question, panel: Panel) -> li
     return names + [panel.usual[kind] for kind in (Kind.SPECIALIST, Kind.DELAY) if kind in panel.usual]
 
 
-def _completed(request: Request, baseline: Baseline, name: str) -> tuple[str, dict[str, Any]]:
+def _completed(request: StudyRequest, baseline: Baseline, name: str) -> tuple[str, dict[str, Any]]:
     """Return a rival's name as it is shown, and its completed keys."""
     names = name.split("+")
     fragment = fragment_of_names(names, request.given.folder, request.given.document.where(("rivals",)))

@@ -9,7 +9,7 @@ from ksched.experiments.study.defaults.model import starts_as_recorded
 from ksched.experiments.study.draft import Explained, Setting, Step
 from ksched.experiments.study.facts import Fact, Facts, Purpose, Stops
 from ksched.experiments.study.flags import advice
-from ksched.experiments.study.request import Request
+from ksched.experiments.study.request import StudyRequest
 from ksched.question import (
     BY_WATTS,
     FEW_WAITING,
@@ -42,13 +42,13 @@ class Asked(NamedTuple):
     is_unexpected: bool = False
 
 
-def ask(request: Request, facts: Facts) -> Asked:
+def ask(request: StudyRequest, facts: Facts) -> Asked:
     """Return a study's question. A fact is looked up only if the question depends on it, since it costs a replay."""
     asked = _ask_inputs(request, facts) or _ask_experiment(request, facts)
     return asked._replace(question=_with_goal(request, asked.question))
 
 
-def _ask_inputs(request: Request, facts: Facts) -> Asked | None:
+def _ask_inputs(request: StudyRequest, facts: Facts) -> Asked | None:
     """Return the question that the inputs of the policies under study show, if they read any."""
     if request.metrics.names or request.is_search or not request.studied or not goal_of(request.inputs):
         return None
@@ -59,7 +59,7 @@ def _ask_inputs(request: Request, facts: Facts) -> Asked | None:
     return Asked(choose_question([metric], request.workload, request.metrics.known), goal.reason)
 
 
-def _metric_of(goal: Goal, request: Request, facts: Facts) -> str:
+def _metric_of(goal: Goal, request: StudyRequest, facts: Facts) -> str:
     # A replay submits a workflow's jobs one after another, so their JCTs leave out most of its time.
     if goal.batch_metric and request.traits.workflow_metric:
         return request.traits.workflow_metric
@@ -70,7 +70,7 @@ def _metric_of(goal: Goal, request: Request, facts: Facts) -> str:
     return goal.metric
 
 
-def other_goals(request: Request, facts: Facts, question: Question) -> tuple[str, ...]:
+def other_goals(request: StudyRequest, facts: Facts, question: Question) -> tuple[str, ...]:
     """List the primary metrics, besides the question's, that a policy would get by reading an input of the workload."""
     if request.metrics.names:
         return ()
@@ -78,12 +78,12 @@ def other_goals(request: Request, facts: Facts, question: Question) -> tuple[str
     return tuple(metric for metric in metrics if metric != question.metric)
 
 
-def measures_a_saving(request: Request, asked: Asked) -> bool:
+def measures_a_saving(request: StudyRequest, asked: Asked) -> bool:
     """Return whether the nodes of a recorded cluster are in question, from the placement that it had."""
     return not asked.question.topic.is_about_times and all(map(starts_as_recorded, request.traces))
 
 
-def _with_goal(request: Request, question: Question) -> Question:
+def _with_goal(request: StudyRequest, question: Question) -> Question:
     """Add the goal of a question's metric, unless the workload lacks its input."""
     goal = goal_of((), question.metric)
     if goal is None or goal.input not in request.inputs or request.is_search:
@@ -92,14 +92,14 @@ def _with_goal(request: Request, question: Question) -> Question:
     return question._replace(goal=goal, replicates="draws")
 
 
-def _ask_experiment(request: Request, facts: Facts) -> Asked:
+def _ask_experiment(request: StudyRequest, facts: Facts) -> Asked:
     asked = _ask_workload(request, facts)
     if request.metrics.names or not metrics_of_features(request.workload):
         return asked
     return asked._replace(reason="the experiment adds this to the model", is_unexpected=False)
 
 
-def _ask_workload(request: Request, facts: Facts) -> Asked:
+def _ask_workload(request: StudyRequest, facts: Facts) -> Asked:
     known, named = request.metrics
     workload = request.workload
     usual = choose_question(named, workload, known)
@@ -154,7 +154,7 @@ def _ask_workload(request: Request, facts: Facts) -> Asked:
     return Asked(of_nodes, f"{waiting} under {request.baseline or DEFAULT}", is_unexpected=True)
 
 
-def _plans_jobs(request: Request) -> bool:
+def _plans_jobs(request: StudyRequest) -> bool:
     """Return whether the baseline or a policy under study could stop a running job."""
     deciding = (policy for label, policy in request.policies.items() if label in (request.baseline, *request.studied))
     return any("jobs" in policy.points for policy in deciding)
@@ -171,21 +171,21 @@ def _reason_of(workload: Workload) -> str:
     return "the workload is designed for this metric"
 
 
-def stops(request: Request, facts: Facts) -> Stops:
+def stops(request: StudyRequest, facts: Facts) -> Stops:
     """Return how often the policies under study stop a job. Only a job policy can."""
     if request.is_timed and any("jobs" in policy.points for policy in request.schedulers):
         return facts.get(Fact.STOPS, Stops(0, 0))
     return Stops(0, 0)
 
 
-def has_queue_policies(request: Request, question: Question) -> bool:
+def has_queue_policies(request: StudyRequest, question: Question) -> bool:
     """Return whether the order of recorded batch jobs is in question."""
     if not request.adds_runs or request.purpose is Purpose.TABLES or not question.topic.is_about_times:
         return False
     return all(trace.is_recorded_batch for trace in request.traces)
 
 
-def choose_primary(request: Request, asked: Asked) -> Iterator[Step]:
+def choose_primary(request: StudyRequest, asked: Asked) -> Iterator[Step]:
     """Choose the metrics to test."""
     metrics = list(asked.question.metrics)
     if asked.is_unexpected:
@@ -209,7 +209,7 @@ def choose_primary(request: Request, asked: Asked) -> Iterator[Step]:
         yield Explained("primary", metrics, f"{asked.reason}; the usual metrics are tested too")
 
 
-def title(request: Request, question: Question, baseline: str) -> str:
+def title(request: StudyRequest, question: Question, baseline: str) -> str:
     """Word the question for the top of a report."""
     subject = " or ".join(request.studied)
     workload = request.workload

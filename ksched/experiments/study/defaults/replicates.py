@@ -15,7 +15,7 @@ from ksched.experiments.study.draft import Setting, Step
 from ksched.experiments.study.facts import Fact, Facts, Purpose
 from ksched.experiments.study.flags import advice
 from ksched.experiments.study.given_trace import GivenTrace
-from ksched.experiments.study.request import ONE_REPLAY, Request
+from ksched.experiments.study.request import ONE_REPLAY, StudyRequest
 from ksched.features.faults import node_failures
 from ksched.question import MEAN_JCT, OUTAGES, TRAFFIC, WAITS, Question
 from ksched.report.metrics.registry import has_shipped_code
@@ -40,7 +40,7 @@ _REASONS = {
 }
 
 
-def warn_without_waits(request: Request, facts: Facts, question: Question, baseline: str) -> Iterator[Step]:
+def warn_without_waits(request: StudyRequest, facts: Facts, question: Question, baseline: str) -> Iterator[Step]:
     """Warn if waits are in question, and there are none."""
     if not _tests_waits(request, question) or facts.open:
         return
@@ -60,7 +60,7 @@ def warn_without_waits(request: Request, facts: Facts, question: Question, basel
     yield WarningRecord("no-waits", f"{problem}; {remedy}, or a workload such as philly-large")
 
 
-def draws_order(request: Request, given: GivenTrace) -> bool:
+def draws_order(request: StudyRequest, given: GivenTrace) -> bool:
     """Return whether each seed draws the order of a trace's workloads, so that no single order decides the result."""
     if not given.has_open_order:
         return False
@@ -69,7 +69,7 @@ def draws_order(request: Request, given: GivenTrace) -> bool:
     return bool(given.order_draws) or not request.is_one_replay
 
 
-def choose_placed_again(request: Request, asked: Asked) -> Iterator[Step]:
+def choose_placed_again(request: StudyRequest, asked: Asked) -> Iterator[Step]:
     """Add the replays from an empty cluster to a saving."""
     if request.rolls_out_requests:  # that places the pods again already
         return
@@ -77,7 +77,7 @@ def choose_placed_again(request: Request, asked: Asked) -> Iterator[Step]:
         yield Setting("placed_again", True, "a saving grows as running pods are replaced")
 
 
-def read_replicates(request: Request, shuffled: Sequence[GivenTrace]) -> Iterator[Step]:
+def read_replicates(request: StudyRequest, shuffled: Sequence[GivenTrace]) -> Iterator[Step]:
     """Spell out the replicates that the user asked for. Each seed draws the submission order of ``shuffled``."""
     for given in shuffled:
         if not given.values("replay.order"):
@@ -91,7 +91,7 @@ def read_replicates(request: Request, shuffled: Sequence[GivenTrace]) -> Iterato
 
 
 def choose_replicates(
-    request: Request, facts: Facts, question: Question, shuffled: Sequence[GivenTrace]
+    request: StudyRequest, facts: Facts, question: Question, shuffled: Sequence[GivenTrace]
 ) -> Iterator[Step]:
     """Choose by what the first replays show, and never by a p-value: a second test would add false verdicts."""
     if any(given.values("replicates") or given.has_tables for given in request.traces):
@@ -144,7 +144,7 @@ def choose_replicates(
         yield Setting("axes.seed", [RECORDED_SEED], "no job waits, so only the trace itself is replayed")
 
 
-def _is_mean_over_jobs(request: Request, facts: Facts, question: Question) -> bool:
+def _is_mean_over_jobs(request: StudyRequest, facts: Facts, question: Question) -> bool:
     """Return whether the user's metric has a value for each job. Only a call of it can tell."""
     metric = request.metrics.known.get(question.metric)
     if metric is None or has_shipped_code(metric) or metric.tested_by != "draws":
@@ -152,13 +152,13 @@ def _is_mean_over_jobs(request: Request, facts: Facts, question: Question) -> bo
     return request.is_timed and not request.is_search and facts.get(Fact.JOB_MEAN, False)
 
 
-def _is_about_failures(request: Request, question: Question) -> bool:
+def _is_about_failures(request: StudyRequest, question: Question) -> bool:
     if question.topic is OUTAGES:
         return True
     return question.metric == MEAN_JCT and (_has_failures(request) or _draws_failures(request))
 
 
-def _draws_as_seeds(request: Request, shuffled: Sequence[GivenTrace]) -> Iterator[Step]:
+def _draws_as_seeds(request: StudyRequest, shuffled: Sequence[GivenTrace]) -> Iterator[Step]:
     """Turn the draws of traces without arrival times, which have no days to resample, into as many orders."""
     drawn = [given for given in shuffled if given.order_draws]
     for given in drawn:
@@ -167,17 +167,17 @@ def _draws_as_seeds(request: Request, shuffled: Sequence[GivenTrace]) -> Iterato
         yield Setting("axes.seed", [seed.value for seed in request.given.axes[SEED].values], _REASONS["orders"])
 
 
-def _has_failures(request: Request) -> bool:
+def _has_failures(request: StudyRequest) -> bool:
     return any(node_failures(cluster, "schedule") for cluster in request.workload.clusters)
 
 
-def _draws_failures(request: Request) -> bool:
+def _draws_failures(request: StudyRequest) -> bool:
     clusters = request.workload.clusters
     scheduled = [target for cluster in clusters for target in node_failures(cluster, "schedule")]
     return any(node_failures(cluster, "rates") for cluster in clusters) or any(one.get("share") for one in scheduled)
 
 
-def _obstacle_to_periods(request: Request, facts: Facts, question: Question, replicates: dict[str, Any]) -> str:
+def _obstacle_to_periods(request: StudyRequest, facts: Facts, question: Question, replicates: dict[str, Any]) -> str:
     """Say why periods cannot test the waits of a study; "" if they can, or need not."""
     is_job_mean = facts.measured.get(Fact.JOB_MEAN, False)
     if request.purpose is Purpose.PRECISION or not (is_job_mean or _tests_waits(request, question)):
@@ -191,7 +191,7 @@ def _obstacle_to_periods(request: Request, facts: Facts, question: Question, rep
     return ""
 
 
-def _shared_replicates(request: Request, method: str) -> dict[str, Any] | None:
+def _shared_replicates(request: StudyRequest, method: str) -> dict[str, Any] | None:
     """Return replicates that suit all traces, which share their seeds."""
     for tried in (method, "draws", "windows"):
         first, *others = [given.suggest_replicates(DRAWS, tried) for given in request.traces]
@@ -202,13 +202,13 @@ def _shared_replicates(request: Request, method: str) -> dict[str, Any] | None:
     return None
 
 
-def _is_resampled(request: Request, replicates: dict[str, Any]) -> bool:
+def _is_resampled(request: StudyRequest, replicates: dict[str, Any]) -> bool:
     if "resample" in replicates:
         return True
     return "draws" in replicates and not any(given.is_generated or given.has_rollouts for given in request.traces)
 
 
-def _tests_waits(request: Request, question: Question) -> bool:
+def _tests_waits(request: StudyRequest, question: Question) -> bool:
     if _is_about_failures(request, question):  # repeated work delays a job even if it never waits
         return False
     if question.goal is not None or (question.metric == MEAN_JCT and request.workload.changes_run_times):
@@ -220,7 +220,7 @@ def _anyone_waits(facts: Facts) -> bool:
     return bool(facts.waits().share or facts.get(Fact.OTHERS_WAIT, True))
 
 
-def _seeds(request: Request, question: Question, *, draws_orders: bool) -> Setting:
+def _seeds(request: StudyRequest, question: Question, *, draws_orders: bool) -> Setting:
     modes = {given.mode for given in request.traces}
     reason = _REASONS["orders" if draws_orders else "ties"]
     # A survey of a snapshot only shows the range of the built-in policies.

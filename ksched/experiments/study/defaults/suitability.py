@@ -10,14 +10,14 @@ from ksched.experiments.study.defaults.per_workload import Model
 from ksched.experiments.study.draft import Setting
 from ksched.experiments.study.flags import advice
 from ksched.experiments.study.policy_traits import PolicyTraits
-from ksched.experiments.study.request import MIN_HOURS_TO_SPLIT, Request
+from ksched.experiments.study.request import MIN_HOURS_TO_SPLIT, StudyRequest
 from ksched.runs.policies.names import names_time_limits
 
 _MIN_SHARE_WITH_LIMITS = 0.1
 """With fewer time limits, nearly all estimates are one and the same value, and tell a policy nothing."""
 
 
-class Obstacle(NamedTuple):
+class Unsuitability(NamedTuple):
     """Why the model does not suit a kind of policy, and the key that makes it suit."""
 
     problem: str
@@ -31,9 +31,9 @@ class Obstacle(NamedTuple):
 class Obstacles(NamedTuple):
     """The obstacles to policies that set requests, that are named after time limits, and that read estimates."""
 
-    sizing: Obstacle | None = None
-    time_limits: Obstacle | None = None
-    estimates: Obstacle | None = None
+    sizing: Unsuitability | None = None
+    time_limits: Unsuitability | None = None
+    estimates: Unsuitability | None = None
 
     def check(self, label: str, policy: PolicyTraits) -> None:
         """Raise InputError for what a policy shows before it has run."""
@@ -43,7 +43,7 @@ class Obstacles(NamedTuple):
             raise self.time_limits.error(label)
 
 
-def choose_rollout(request: Request) -> Iterator[Setting]:
+def choose_rollout(request: StudyRequest) -> Iterator[Setting]:
     """Split a history, so that no request is judged on the samples from which it was computed.
 
     This is the only part of the model that follows a policy. A split of every study would halve its evidence.
@@ -58,7 +58,7 @@ def choose_rollout(request: Request) -> Iterator[Setting]:
         yield Setting("cluster.right_sizing.warm_up", rollout["warm_up"], reason)
 
 
-def obstacles_of(request: Request, model: Model) -> Obstacles:
+def obstacles_of(request: StudyRequest, model: Model) -> Obstacles:
     """Find the kinds of policies that a study could not measure."""
     time_limits = None
     if model.shares_with_limits and not any(model.shares_with_limits):
@@ -66,7 +66,7 @@ def obstacles_of(request: Request, model: Model) -> Obstacles:
             "import the jobs' time limits, name plugins such as Fifo+Backfill or an oracle such as shortest-oracle, "
             f"or choose {_option(request, 'trace.replay.estimates', 'history')}"
         )
-        time_limits = Obstacle("needs time limits, but the trace has no requested run times", hint)
+        time_limits = Unsuitability("needs time limits, but the trace has no requested run times", hint)
     estimates = None
     if few := [share for share in model.shares_with_limits if 0 < share < _MIN_SHARE_WITH_LIMITS]:
         problem = f"reads estimates of run times, but only {100 * min(few):.2g}% of the jobs have a time limit"
@@ -74,17 +74,17 @@ def obstacles_of(request: Request, model: Model) -> Obstacles:
             f"choose the estimates: {_option(request, 'trace.replay.estimates', 'history')} learns them from jobs that "
             "have ended, run-time gives the true ones, and requested only the limits that exist"
         )
-        estimates = Obstacle(problem, hint)
+        estimates = Unsuitability(problem, hint)
     return Obstacles(_obstacle_to_sizing(request, model), time_limits, estimates)
 
 
-def _obstacle_to_sizing(request: Request, model: Model) -> Obstacle | None:
+def _obstacle_to_sizing(request: StudyRequest, model: Model) -> Unsuitability | None:
     if request.rolls_out_requests:
         return None
     if rollout := request.usual_rollout:
         problem = "sets requests, which needs a rollout, but only the first policy under study chooses one"
         option = _option(request, "right_sizing.after", rollout["after"])
-        return Obstacle(problem, f"{option} measures all policies after a rollout in the middle of the trace")
+        return Unsuitability(problem, f"{option} measures all policies after a rollout in the middle of the trace")
     # A cluster's running pods would never be sized. Those of a table can all be created, with the policy's requests.
     if request.suits_rollout and request.traits.is_cluster:
         first_h, last_h = request.usage_hours
@@ -93,16 +93,16 @@ def _obstacle_to_sizing(request: Request, model: Model) -> Obstacle | None:
             f"requests and test them: that takes at least {MIN_HOURS_TO_SPLIT} h"
         )
         hint = "import two days or, better, two weeks; the key `right_sizing: {after: 1h}` overrides this"
-        return Obstacle(problem, hint)
+        return Unsuitability(problem, hint)
     if model.keeps_services:
         problem = "sets the requests of new pods, but the services start on their recorded nodes, and get no rollout"
-        return Obstacle(
+        return Unsuitability(
             problem, f"{_option(request, 'trace.replay.start', 'empty')} creates all pods, under all policies"
         )
     return None
 
 
-def _option(request: Request, key: str, value: str) -> str:
+def _option(request: StudyRequest, key: str, value: str) -> str:
     """Word the setting of a dotted key as the user would write it."""
     *parents, name = key.removeprefix("trace.").split(".")
     return advice(request.given, f"--set {key}={value}", f"{parents[0]}: {{{name}: {value}}}")

@@ -14,7 +14,7 @@ from ksched.cluster.priorities import PERIODIC
 from ksched.cluster.scaling_port import ScalingPort
 from ksched.cluster.scheduler.port import Handlers
 from ksched.errors import KschedError
-from ksched.features.autoscaling.descheduler.evictor import Evictor, Limits, ready_nodes
+from ksched.features.autoscaling.descheduler.evictor import EvictionCounts, Evictor, ready_nodes
 from ksched.features.autoscaling.descheduler.options import DeschedulerOptions, EvictorOptions
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
 from ksched.framework.decide.invoke import ignoring_division_by_zero
@@ -50,7 +50,7 @@ class Descheduler:
         strategies: Sequence[Strategy],
     ) -> None:
         self.interval = options.interval
-        self._limits = Limits(options)
+        self._limits = EvictionCounts(options)
         self._unanswered = 0
         self._steps: Iterator[None] = iter(())
         """The rest of the present round."""
@@ -70,7 +70,7 @@ class Descheduler:
         return self._limits.taken
 
     def _start_round(self) -> None:
-        self._limits = Limits(self._options)
+        self._limits = EvictionCounts(self._options)
         self._steps = self._round()
         self._resume()
 

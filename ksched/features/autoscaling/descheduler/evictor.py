@@ -123,7 +123,7 @@ class Evictor:
         return Counter(owner.uid for pod in pods for owner in pod.metadata.owner_references)
 
 
-class Limits:
+class EvictionCounts:
     """Counts the evictions of one round, over all profiles."""
 
     def __init__(self, options: DeschedulerOptions) -> None:

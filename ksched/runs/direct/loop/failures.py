@@ -16,7 +16,7 @@ from ksched.framework import Decision, Framework, Outcome
 from ksched.framework.decide.evaluation import Rejected
 from ksched.framework.signing import RetrySigner
 from ksched.runs.direct.loop.table_jobs import TableJobs, TablePod, resource_filter
-from ksched.runs.direct.loop.waiting import Waiting
+from ksched.runs.direct.loop.waiting import LoopQueue
 from ksched.runs.direct.omitted import leave_table_loop
 from ksched.runs.recording.columns import NEVER
 from ksched.runs.recording.recorder import Recorder
@@ -29,10 +29,10 @@ _CYCLES_PER_POD = 8
 _NEEDS_TIMERS = "a plugin returns an error or an empty set of nodes, or calls cycle.retry_after"
 
 
-class Failures:
+class FailedAttempts:
     """Tells the ``recorder`` of failed attempts, and ``waiting`` of their causes."""
 
-    def __init__(self, jobs: TableJobs, waiting: Waiting, state: SchedulerState, recorder: Recorder) -> None:
+    def __init__(self, jobs: TableJobs, waiting: LoopQueue, state: SchedulerState, recorder: Recorder) -> None:
         self._jobs = jobs
         self._framework = jobs.framework
         self._waiting = waiting

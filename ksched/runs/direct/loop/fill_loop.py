@@ -10,10 +10,10 @@ from ksched.framework.decide.evaluation import Rejected
 from ksched.runs.direct.loop.failures import explained
 from ksched.runs.direct.loop.placement import Placer, has_reserve_plugins
 from ksched.runs.direct.omitted import leave_table_loop
-from ksched.runs.direct.pod_row import PodRow, Submission
+from ksched.runs.direct.pod_row import PodRow, SharedByPods
 from ksched.runs.drivers import Inflate
 from ksched.tables import Memo, PodView, SpecInfo
-from ksched.traces.replaying.replay import Arrival, PodRows, RowMetadata
+from ksched.traces.replaying.replay import Arrival, ArrivalPods, RowMetadata
 
 if TYPE_CHECKING:
     from ksched.runs.direct.cluster import DirectCluster
@@ -57,12 +57,12 @@ class FillLoop(Inflate):
 
     def _pod_of(self, arrival: Arrival) -> PodRow:
         (given,) = arrival.objects
-        template = PodRows(RowMetadata(given.metadata.labels, given.metadata.annotations), given.spec, True, None)
+        template = ArrivalPods(RowMetadata(given.metadata.labels, given.metadata.annotations), given.spec, True, None)
         objects = self.cluster.row_objects
         admitted = objects.admitted(template, arrival)
         if admitted is None:
             leave_table_loop("admission depends on more than the pods' templates")
-        pod = _LastingPod(Submission(template, admitted, objects.build), arrival, self.cluster.api.names.uid())
+        pod = _LastingPod(SharedByPods(template, admitted, objects.build), arrival, self.cluster.api.names.uid())
         pod.created_ns = self.kernel.now
         if pod.info not in self._reserves:
             if pod.scheduler_name != self._framework.profile.scheduler_name:
@@ -74,7 +74,7 @@ class FillLoop(Inflate):
 class _LastingPod(PodRow):
     """The one bare pod of an arrival."""
 
-    def __init__(self, submission: Submission, arrival: Arrival, uid: str) -> None:
+    def __init__(self, submission: SharedByPods, arrival: Arrival, uid: str) -> None:
         (given,) = arrival.objects
         self.submission = submission
         self.info = submission.admitted.info

@@ -13,7 +13,7 @@ from ksched.runs.direct.loop.table_jobs import TableJobs, TablePod
 from ksched.tables import NodeView
 
 
-class Gangs:
+class LoopGangs:
     """Asks the plugin that keeps gangs together. Without one, their pods are like any others.
 
     Attributes:

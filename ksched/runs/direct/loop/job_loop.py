@@ -26,7 +26,7 @@ from ksched.framework.jobs.columns import NEVER as NO_MORE
 from ksched.framework.jobs.planner import AWAITS_TURN
 from ksched.framework.jobs.states import ADMITTED
 from ksched.runs.direct.loop.driver import TableDriver
-from ksched.runs.direct.loop.job_rows import JobRows, TraceRow
+from ksched.runs.direct.loop.job_rows import LoopJobs, TraceRow
 from ksched.runs.direct.loop.placement import add_to_table
 from ksched.runs.direct.loop.table_jobs import TablePod
 from ksched.runs.direct.omitted import leave_table_loop
@@ -55,7 +55,7 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
         self._trigger.step = self._advance
         self._scheduler.state.dispatcher = self
         self._books.take_counted_pods(self)
-        self._rows = JobRows(self._jobs, level.planner)
+        self._rows = LoopJobs(self._jobs, level.planner)
         self._listed: list[Any] = level.planner.store.rows
         self._mark_cycles()
 

@@ -14,7 +14,7 @@ import pyarrow as pa
 
 from ksched.framework.jobs.capacity import Placement
 from ksched.framework.jobs.columns import NEVER, Row
-from ksched.framework.jobs.planner import Planner
+from ksched.framework.jobs.planner import JobPlanner
 from ksched.framework.jobs.room import Kind
 from ksched.framework.jobs.states import RUNNING
 from ksched.framework.jobs.store import Job, service_rate
@@ -85,7 +85,7 @@ class TraceRow(Row):
 class _Group:
     """What rows share if they differ only in their times. ``service`` is what one pod adds to that per second."""
 
-    source: JobRows
+    source: LoopJobs
     priority: int
     preempts: bool
     shape: int
@@ -95,7 +95,7 @@ class _Group:
     kind: Kind
 
 
-class JobRows:
+class LoopJobs:
     """Makes the rows, and keeps the planner's jobs and the node table in step with them.
 
     Attributes:
@@ -104,7 +104,7 @@ class JobRows:
         run_ns: How long all its pods run; -1 if that differs, or depends on their nodes.
     """
 
-    def __init__(self, jobs: TableJobs, planner: Planner) -> None:
+    def __init__(self, jobs: TableJobs, planner: JobPlanner) -> None:
         plain = jobs.plain
         self.jobs = jobs
         self._planner = planner

@@ -15,11 +15,11 @@ from ksched.cluster.priorities import END, SCHEDULE, SUBMIT
 from ksched.framework.decide.evaluation import Rejected
 from ksched.framework.events import ASSIGNED_POD_ADD, ASSIGNED_POD_DELETE, ASSIGNED_POD_UPDATE
 from ksched.runs.direct.loop.driver import TableDriver
-from ksched.runs.direct.loop.failures import Failures
-from ksched.runs.direct.loop.gangs import Gangs
+from ksched.runs.direct.loop.failures import FailedAttempts
+from ksched.runs.direct.loop.gangs import LoopGangs
 from ksched.runs.direct.loop.placement import Devices
 from ksched.runs.direct.loop.table_jobs import TablePod
-from ksched.runs.direct.loop.waiting import Waiting
+from ksched.runs.direct.loop.waiting import LoopQueue
 from ksched.runs.direct.omitted import leave_table_loop
 from ksched.runs.recording.columns import NEVER
 from ksched.runs.recording.pod_log import FinalPods
@@ -35,9 +35,9 @@ class TableLoop(TableDriver):
     def begin(self) -> None:
         self._open_books()
         jobs = self._jobs
-        self._gangs = Gangs(jobs)
-        self._waiting = Waiting(jobs.priorities, self._gangs, self._scheduler.queue, self.kernel, self._schedule)
-        self._failures = Failures(jobs, self._waiting, self._scheduler.state, self.recorder)
+        self._gangs = LoopGangs(jobs)
+        self._waiting = LoopQueue(jobs.priorities, self._gangs, self._scheduler.queue, self.kernel, self._schedule)
+        self._failures = FailedAttempts(jobs, self._waiting, self._scheduler.state, self.recorder)
         self._scheduler.state.dispatcher = self._waiting
         self._books.take_counted_pods(self._waiting)
 

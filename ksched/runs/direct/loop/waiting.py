@@ -15,7 +15,7 @@ from ksched.cluster.scheduler.dispatch import Dispatcher
 from ksched.framework import ClusterEvent, SchedulingQueue
 from ksched.framework.events import UNSCHEDULED_POD_DELETE
 from ksched.framework.queue.requeueing import BACKOFF_FLUSH_PERIOD, UNSCHEDULABLE_FLUSH_PERIOD
-from ksched.runs.direct.loop.gangs import Gangs
+from ksched.runs.direct.loop.gangs import LoopGangs
 from ksched.runs.direct.loop.table_jobs import TablePod
 from ksched.runs.direct.omitted import leave_table_loop
 from ksched.runs.jobs.ledger import CountedPods
@@ -27,7 +27,7 @@ from ksched.units import SECOND
 _NONE: IntArray = np.zeros(0, dtype=np.intp)
 
 
-class Waiting(Dispatcher, CountedPods):
+class LoopQueue(Dispatcher, CountedPods):
     """The pods without a node, under the options and events of the scheduler's ``queue``. ``turn`` tries the due ones.
 
     Attributes:
@@ -39,7 +39,7 @@ class Waiting(Dispatcher, CountedPods):
     """
 
     def __init__(
-        self, priorities: Int64Array, gangs: Gangs, queue: SchedulingQueue, kernel: Kernel, turn: Callable[[], None]
+        self, priorities: Int64Array, gangs: LoopGangs, queue: SchedulingQueue, kernel: Kernel, turn: Callable[[], None]
     ) -> None:
         count = len(priorities)
         self.pods: dict[int, TablePod] = {}

@@ -15,7 +15,7 @@ from ksched.objects.gpu import is_accelerator
 from ksched.objects.validation.names import qualified_name
 from ksched.traces.jobs.prices import unit_price
 from ksched.traces.price_table import ON_DEMAND, SPOT
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.usual_columns import Taken, assign, is_alias
 from ksched.traces.table_reader.vocabulary import (
     EXPORTED_COLUMNS,
@@ -49,7 +49,7 @@ class Columns:
     resources: list[str]
 
 
-def find_columns(rows: Rows, own: Mapping[str, Taken], known_resources: Collection[str]) -> Columns:
+def find_columns(rows: TableRows, own: Mapping[str, Taken], known_resources: Collection[str]) -> Columns:
     """Match the headers. ``own`` has those of ``PRICE_COLUMNS``, and ``known_resources`` are those of the trace."""
     named = dict.fromkeys(_OF_SINGLE_NODES, "") | {"instance_type": own["instance_type"].column}
     machine = assign(rows, NODE_COLUMNS, named, {})
@@ -84,19 +84,19 @@ def find_columns(rows: Rows, own: Mapping[str, Taken], known_resources: Collecti
     return Columns(_without_options(machine), _without_options(further), _without_options(prices), labels, resources)
 
 
-def is_written_as(rows: Rows, column: str, pattern: str) -> Array:
+def is_written_as(rows: TableRows, column: str, pattern: str) -> Array:
     """Mark the cells that match a regular expression as a whole, in any case."""
     return matches(rows.text(column), f"(?i)^(?:{pattern})$")
 
 
-def only(rows: Rows, column: str, kept: Array) -> Rows:
+def only(rows: TableRows, column: str, kept: Array) -> TableRows:
     """Empty the cells of a column that are not ``kept``."""
     if kept.all():
         return rows
     return rows.with_columns({column: pc.if_else(pa.array(kept), rows.columns[column_key(column)], None)})
 
 
-def _counts(rows: Rows, column: str) -> Array:
+def _counts(rows: TableRows, column: str) -> Array:
     readable = only(rows, column, is_written_as(rows, column, WHOLE))
     return np.asarray(np.fmax(readable.numbers(column), 1))
 
@@ -110,20 +110,20 @@ def _is_qualified(header: str) -> bool:
     return bool(slash) and "." in domain and qualified_name(header) is None
 
 
-def _is_resource(rows: Rows, header: str, known_resources: Collection[str]) -> bool:
+def _is_resource(rows: TableRows, header: str, known_resources: Collection[str]) -> bool:
     """Tell a resource from a label, whose key has the same form."""
     if header in known_resources:
         return True
     return is_accelerator(header) and bool(is_written_as(rows, header, WHOLE).any())
 
 
-def lacks(rows: Rows, name: str) -> InputError:
+def lacks(rows: TableRows, name: str) -> InputError:
     """Build the error for a missing column."""
     hint = f"name one column {name}; the columns are: {', '.join(rows.names.values())}"
     return InputError(f"no column has the {name.replace('_', ' ')}s", where=rows.where, hint=hint)
 
 
-def _price_columns(rows: Rows, taken: Mapping[str, Taken], own: Mapping[str, Taken]) -> dict[str, Taken]:
+def _price_columns(rows: TableRows, taken: Mapping[str, Taken], own: Mapping[str, Taken]) -> dict[str, Taken]:
     """Return the columns of prices by the capacity type that their header implies, or "" for none."""
     flags = taken["capacity_type"].column if "capacity_type" in taken else None
     named = {name: own[name] for name in (ON_DEMAND, SPOT) if name in own and own[name].column != flags}
@@ -136,7 +136,7 @@ def _price_columns(rows: Rows, taken: Mapping[str, Taken], own: Mapping[str, Tak
     return named
 
 
-def _has_capacity_types(rows: Rows, header: str) -> bool:
+def _has_capacity_types(rows: TableRows, header: str) -> bool:
     if not is_alias(header, NODE_MEANINGS["capacity_type"]):
         return False
     return "capacity" in header.casefold() or bool(matches(rows.text(header), r"(?i)spot|demand").any())

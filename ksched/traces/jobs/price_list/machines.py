@@ -19,7 +19,7 @@ from ksched.traces.jobs.price_list.columns import WHOLE, Columns, is_written_as,
 from ksched.traces.jobs.prices import NUMBER
 from ksched.traces.price_table import PricedNode, Row
 from ksched.traces.replaying.nodes import valid_label
-from ksched.traces.rows import Array, Rows, matches, translated
+from ksched.traces.rows import Array, TableRows, matches, translated
 from ksched.traces.schema import PRICES
 from ksched.traces.table_reader.cells import Clock
 from ksched.traces.table_reader.usual_columns import Taken
@@ -44,7 +44,7 @@ _HOST_NETWORK_PODS = 2
 """EKS allows for two pods that need no address."""
 
 
-def read_machines(rows: Rows, columns: Columns, price: Taken, nodes: Sequence[PricedNode]) -> list[Row]:
+def read_machines(rows: TableRows, columns: Columns, price: Taken, nodes: Sequence[PricedNode]) -> list[Row]:
     """Return a row of the table ``prices`` for each readable row, with its labels as a mapping."""
     taken = columns.machine | {"price": price}
     # A node table would take every other qualified header for a resource.
@@ -76,14 +76,14 @@ def _optional(values: Array) -> list[int | None]:
     return [None if np.isnan(value) else round(value) for value in values.tolist()]
 
 
-def _note_unknown(rows: Rows, column: str, is_understood: Array) -> None:
+def _note_unknown(rows: TableRows, column: str, is_understood: Array) -> None:
     is_unknown = matches(rows.text(column), ".") & ~is_understood
     if is_unknown.any():
         example = rows.written(int(is_unknown.argmax()), column)
         rows.note(column, f"cells such as {example!r} are not understood, and count as unknown")
 
 
-def _architectures(rows: Rows, column: str) -> list[str | None]:
+def _architectures(rows: TableRows, column: str) -> list[str | None]:
     values = translated(rows.text(column), _architecture, pa.utf8())
     _note_unknown(rows, column, np.asarray(values.is_valid()))
     return list(values.to_pylist())
@@ -95,7 +95,7 @@ def _architecture(cell: str) -> str | None:
     return named.pop() if len(named) == 1 else None
 
 
-def _local_disks(rows: Rows, taken: Taken) -> list[int | None]:
+def _local_disks(rows: TableRows, taken: Taken) -> list[int | None]:
     """Read the total size (bytes) from cells such as ``2 x 900 NVMe SSD`` or ``1800 GB (2 * 900 GB SSD)``."""
     column = taken.column
     distinct, codes = rows.parse(column, lambda cell: _disk_bytes(cell, taken.unit or "gb"))
@@ -124,7 +124,7 @@ def _disk_bytes(cell: str, usual_unit: str) -> float:
     return size if size < np.iinfo(np.int64).max else np.nan
 
 
-def _add_devices(machines: Sequence[Row], rows: Rows, columns: Columns) -> None:
+def _add_devices(machines: Sequence[Row], rows: TableRows, columns: Columns) -> None:
     """Set the GPUs and the extended resources. An empty cell means none, unless its row gives no size at all."""
     counts = {name: _optional(rows.numbers(name)) for name in columns.resources}
     gpus = columns.machine.get("gpu")
@@ -155,7 +155,7 @@ def _counted_resource(header: str, model: str) -> str:
     return ""
 
 
-def _add_pod_limits(machines: Sequence[Row], rows: Rows, columns: Columns, nodes: Sequence[PricedNode]) -> None:
+def _add_pod_limits(machines: Sequence[Row], rows: TableRows, columns: Columns, nodes: Sequence[PricedNode]) -> None:
     """Derive EKS's limit, by which a pod takes an address and each interface keeps one, unless a node disproves it."""
     column = columns.further["addresses"].column
     spare = _understood_counts(rows, column) - _understood_counts(rows, columns.further["interfaces"].column)
@@ -172,7 +172,7 @@ def _add_pod_limits(machines: Sequence[Row], rows: Rows, columns: Columns, nodes
             machine["max_pods"] = limit
 
 
-def _understood_counts(rows: Rows, column: str) -> Array:
+def _understood_counts(rows: TableRows, column: str) -> Array:
     is_count = is_written_as(rows, column, WHOLE)
     _note_unknown(rows, column, is_count)
     return only(rows, column, is_count).numbers(column)

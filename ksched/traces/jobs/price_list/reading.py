@@ -19,7 +19,7 @@ from ksched.traces.jobs.price_list.machines import read_machines
 from ksched.traces.jobs.price_list.unreadable import Needs, readable_rows, without_remarks
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.price_table import ON_DEMAND, RESERVED, SPOT, PricedNode, Row, described_machine
-from ksched.traces.rows import Rows, matches
+from ksched.traces.rows import TableRows, matches
 from ksched.traces.schema import PRICES
 from ksched.traces.table_reader.table_files import rows_of
 from ksched.traces.table_reader.usual_columns import Taken, assign, usual_names
@@ -70,20 +70,20 @@ def read_prices(
     return _as_table(distinct, file), _notes(rows, columns)
 
 
-def _notes(rows: Rows, columns: Columns) -> tuple[WarningRecord, ...]:
+def _notes(rows: TableRows, columns: Columns) -> tuple[WarningRecord, ...]:
     keys = {key: Taken(NODE_MEANINGS["labels"], key) for key in (*columns.labels, *columns.resources)}
     used = columns.machine | columns.further | columns.prices | keys
     return tuple(node_notes(InputTable(rows, {}, {}), used, "prices"))
 
 
-def _keep_reserved_supply(row: Row, rows: Rows, columns: Columns) -> None:
+def _keep_reserved_supply(row: Row, rows: TableRows, columns: Columns) -> None:
     """Drop the count of any other row, where it says how many machines ran and not how many can be had."""
     if row.get("supply") is not None and row["labels"].get(CAPACITY_TYPE_LABEL) != RESERVED:
         row["supply"] = None
         rows.note(columns.further["supply"].column, "read only for reserved machines")
 
 
-def _distinct(placed: Sequence[tuple[Row, str]], rows: Rows, columns: Columns, needs: Needs) -> list[Row]:
+def _distinct(placed: Sequence[tuple[Row, str]], rows: TableRows, columns: Columns, needs: Needs) -> list[Row]:
     """Merge equal rows, and leave out those that contradict each other. Each comes with its place in the file."""
     firsts: dict[str, tuple[Row, str]] = {}
     contradicted: dict[str, str] = {}
@@ -103,7 +103,7 @@ def _distinct(placed: Sequence[tuple[Row, str]], rows: Rows, columns: Columns, n
     return [row for name, (row, _) in firsts.items() if name not in contradicted]
 
 
-def _warn_of_free_types(machines: Sequence[Row], rows: Rows, columns: Columns, needs: Needs) -> None:
+def _warn_of_free_types(machines: Sequence[Row], rows: TableRows, columns: Columns, needs: Needs) -> None:
     """Zero is a price, but some exports write it for one that they lack."""
     free = [row for row in machines if row["price"] == 0 and row["labels"].get(CAPACITY_TYPE_LABEL) != RESERVED]
     if names := [row["name"] for row in free if not needs.include(*_key(row))]:
@@ -138,7 +138,7 @@ def _as_table(rows: list[Row], where: str) -> pa.Table:
     return conform(pa.table(columns), PRICES, where)
 
 
-def relevant_rows(rows: Rows, own: Mapping[str, Taken], nodes: Sequence[PricedNode]) -> Rows:
+def relevant_rows(rows: TableRows, own: Mapping[str, Taken], nodes: Sequence[PricedNode]) -> TableRows:
     """Drop the rows of other regions, systems and products. ``own`` has the columns of ``PRICE_COLUMNS``."""
     if "region" in own:
         rows = _in_region(rows, own["region"].column, nodes)
@@ -149,7 +149,7 @@ def relevant_rows(rows: Rows, own: Mapping[str, Taken], nodes: Sequence[PricedNo
     return rows
 
 
-def _in_region(rows: Rows, column: str, nodes: Sequence[PricedNode]) -> Rows:
+def _in_region(rows: TableRows, column: str, nodes: Sequence[PricedNode]) -> TableRows:
     places = {place.casefold() for node in nodes for place in (node.labels.get(REGION_LABEL), node.zone) if place}
     cells = rows.text(column)
     regions = cells.drop_null().unique().to_pylist()
@@ -169,7 +169,7 @@ def _is_in(place: str, region: str) -> bool:
     return re.fullmatch(rf"{name}(-?[a-z]|-\d)?", place) is not None
 
 
-def _with_linux(rows: Rows, column: str, type_column: str) -> Rows:
+def _with_linux(rows: TableRows, column: str, type_column: str) -> TableRows:
     """Drop the other systems of each type that has a price for Linux."""
     is_linux = matches(rows.text(column), r"(?i)^linux(/unix)?$")
     types = rows.text(type_column)
@@ -178,7 +178,7 @@ def _with_linux(rows: Rows, column: str, type_column: str) -> Rows:
     return rows.without(has_linux & is_other, "not Linux")
 
 
-def _azure_machines(rows: Rows, product: str, meter: str) -> Rows:
+def _azure_machines(rows: TableRows, product: str, meter: str) -> TableRows:
     """Translate Azure's retail prices, which list a size once for each service, licence and way to pay."""
     is_machine = matches(rows.text(product), _AZURE_MACHINES)
     if not is_machine.any():

@@ -17,7 +17,7 @@ from ksched.traces.jobs.price_list.columns import WHOLE, Columns
 from ksched.traces.jobs.prices import NUMBER, is_price
 from ksched.traces.price_table import PricedNode
 from ksched.traces.replaying.nodes import valid_label
-from ksched.traces.rows import Array, Rows, matches
+from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.usual_columns import Taken, capacity_type
 from ksched.traces.table_reader.vocabulary import (
     UNITS,
@@ -44,7 +44,7 @@ class Needs:
         return (name.casefold(), capacity or "", zone or "") in self._keys
 
 
-def without_remarks(rows: Rows, columns: Columns) -> Rows:
+def without_remarks(rows: TableRows, columns: Columns) -> TableRows:
     """Reduce the cells of amounts to a number and its unit."""
     for name, taken in columns.machine.items():
         if taken.meaning.kind not in UNITS or not rows.is_text(taken.column):
@@ -57,7 +57,7 @@ def without_remarks(rows: Rows, columns: Columns) -> Rows:
     return rows
 
 
-def readable_rows(rows: Rows, columns: Columns, capacity: str, needs: Needs) -> Rows:
+def readable_rows(rows: TableRows, columns: Columns, capacity: str, needs: Needs) -> TableRows:
     """Keep the rows that have a price for one of ``columns.prices``, and no faulty cell.
 
     Raises:
@@ -77,7 +77,7 @@ def readable_rows(rows: Rows, columns: Columns, capacity: str, needs: Needs) -> 
     return rows
 
 
-def _skipping(rows: Rows, skipped: Array, column: str, problem: str) -> Rows:
+def _skipping(rows: TableRows, skipped: Array, column: str, problem: str) -> TableRows:
     if skipped.any():
         first = rows.place(int(skipped.argmax()))
         rows.note(column, f"{problem} in {skipped.sum():,} of {len(rows):,} rows, which are skipped; first: {first}")
@@ -120,13 +120,13 @@ def _is_capacity_type(taken: Taken, cell: str) -> bool:
 
 def _is_list(taken: Taken, cell: str) -> bool:
     try:
-        parsed(Rows("", {}, {}).with_columns({taken.column: pa.array([cell])}), taken)
+        parsed(TableRows("", {}, {}).with_columns({taken.column: pa.array([cell])}), taken)
     except InputError:
         return False
     return True
 
 
-def _needed(rows: Rows, columns: Columns, capacity: str, needs: Needs) -> Array:
+def _needed(rows: TableRows, columns: Columns, capacity: str, needs: Needs) -> Array:
     """Mark the rows that may apply to a node."""
 
     def cells(name: str) -> list[str]:

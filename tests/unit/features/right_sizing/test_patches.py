@@ -11,7 +11,7 @@ from ksched.features.right_sizing.report import patch_text, section, undo_text
 from ksched.features.right_sizing.review import review
 from ksched.features.right_sizing.stored_advice import Advice
 from ksched.features.right_sizing.withholding import Trial, withhold_below_peak, withhold_overloads
-from ksched.report.analysis.measures import Measures, Reading, Record
+from ksched.report.analysis.measures import Measures, PolicyRecord, Reading
 from ksched.report.answer.service_sentences import next_steps
 from ksched.report.data.opening import further_runs
 from tests.unit.features.right_sizing.histories import MIB, History, container
@@ -141,7 +141,7 @@ def test_an_early_peak_counts_even_if_no_replay_overloads_a_node():
 def test_a_memory_kill_within_the_allowance_withholds_the_cut():
     advice = Advice("web", [ROW | {"given_memory_b": 900 * MIB, "admissible_alone": "cpu and memory"}])
     readings = ({"risk_limits.kills_worst": Reading(kills, allowance=7)} for kills in ({"": 1, "web": 1}, {"": 0}))
-    own, baseline = (Record({"1": Measures(readings=one)}) for one in readings)
+    own, baseline = (PolicyRecord({"1": Measures(readings=one)}) for one in readings)
     assert withhold_overloads([advice], Trial("in a test", [], [], own, baseline, table()))
     assert advice.is_cleared and advice.lowered == {"cpu"}
 

@@ -13,7 +13,7 @@ from ksched.common.result_directory.layout import planned_ids
 from ksched.experiments.runner import SweepResult
 from ksched.experiments.study.flags import TraceStudy
 from ksched.experiments.study.loading import given_experiment
-from ksched.experiments.study.planner import Planner, run_in_scratch
+from ksched.experiments.study.planner import StudyPlanner, run_in_scratch
 from ksched.report import RunTables
 from ksched.report.analysis.diagnosis import workload_profile
 from ksched.traces import from_jobs, write_trace
@@ -74,7 +74,7 @@ def test_an_interrupted_comparison_is_reported_and_resumed_and_then_simulates_no
 
 
 def planner_of(history, folder, policy="KRR", notify=None):
-    return Planner(given_experiment(stored(history, folder), TraceStudy((policy,))), notify=notify)
+    return StudyPlanner(given_experiment(stored(history, folder), TraceStudy((policy,))), notify=notify)
 
 
 def test_a_plugin_that_cannot_act_is_named_after_its_first_replay(tmp_path):

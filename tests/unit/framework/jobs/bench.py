@@ -1,6 +1,6 @@
 """A planner without a cluster. Its plans are never carried out, so that a test can make many from one state."""
 
-from ksched.framework.jobs.planner import Planner
+from ksched.framework.jobs.planner import JobPlanner
 from ksched.sim import SECOND
 from ksched.tables import PodView
 from tests.unit.framework.build import framework, table_of
@@ -27,7 +27,7 @@ class Bench:
     def __init__(self, machines, *plugins, policies=None):
         self.table, self.now = table_of(machines), 0
         self.framework = framework(self.table, *(policies or [policy()]), *plugins)
-        self.planner = Planner(self.framework)
+        self.planner = JobPlanner(self.framework)
         self.store, self.capacity = self.planner.store, self.planner.capacity
 
     def submit(self, *pods):

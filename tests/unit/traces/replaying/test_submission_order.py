@@ -12,7 +12,7 @@ from ksched.errors import InputError
 from ksched.experiments.file import SEED
 from ksched.experiments.inline import Inputs
 from ksched.experiments.inspection.manifests.dump_format import import_dump
-from ksched.experiments.study.planner import Planner
+from ksched.experiments.study.planner import StudyPlanner
 from ksched.report.analysis.diagnosis import fingerprint, seed_variation
 from ksched.report.data.results import RunTables
 from ksched.report.statistics.signed_ranks import typical_change
@@ -37,7 +37,7 @@ def arrivals(trace, seed, **keys):
 def resolved(trace, own, **keys):
     """Return the order and the number of seeds of a comparison."""
     keys = {"defaults": "auto", "trace": Inputs().trace(trace) | own, "axes": {"policy": ["best-fit"]}} | keys
-    plan = Planner(Inputs().experiment(keys | {"name": "orders"}, "test")).plan()
+    plan = StudyPlanner(Inputs().experiment(keys | {"name": "orders"}, "test")).plan()
     (order,) = {spec.config["replay"].get("order") for spec in plan.selected}
     return order, len(plan.experiment.axis_values[SEED])
 
