@@ -132,7 +132,8 @@ class JobPolicy(Protocol):
     Its ``node_chooser(pods, size)`` receives a job's first pod, then its present ones, and its submitted size. It
     returns None to leave the job to the scores, or a function from a :class:`ksched.framework.NodeRequest` to the
     result of its ``fit``, which is empty if the job has to wait. An "admit" policy may call both before the topology
-    policy's ``plan_jobs``, through ``plan.node_chooser``.
+    policy's ``plan_jobs``, through ``plan.node_chooser``. An optional ``required_domains(pods, nodes)`` lists the sets
+    of nodes (bool[nodes]) within one of which a job has to run, so that a gang begins with pods that fit there.
     """
 
     def plan_jobs(self, plan: Any, jobs: Any, nodes: NodeView) -> IntArray | BoolArray | None:

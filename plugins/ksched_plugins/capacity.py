@@ -7,7 +7,8 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from ksched.framework.jobs.capacity import count_fitting, count_on_devices, node_limit
+from ksched.framework.jobs.capacity import count_on_devices, node_limit
+from ksched.framework.jobs.packing import count_fitting
 from ksched.objects import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
 from ksched.objects.gpu import GPU_MILLI
 from ksched.tables import WHOLE, NodeView, PodView, SpecInfo

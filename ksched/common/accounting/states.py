@@ -29,6 +29,8 @@ EVICTED: Final = "Evicted"
 WAITING_FOR_DEPENDENCY: Final = "WaitingForDependency"
 REJECTED: Final = "Rejected"
 """Begins the reason of a job that was rejected at its submission, since the empty cluster could not run it."""
+GIVEN_UP: Final = "Given up"
+"""Begins that of a job which had waited when it turned out that it could never start."""
 
 REJECTIONS: Final = "^(OutOf.*|NodeAffinity|NodePorts|TaintToleration|UnexpectedAdmissionError)$"
 """Pattern of the reasons with which a kubelet rejects a pod that was bound to its node."""

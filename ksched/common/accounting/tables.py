@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -93,7 +95,7 @@ def replica_table(submitted: pa.Table, pods: pa.Table, rows: Ints, t_end_us: int
             "t_end_us": submitted["t_end_us"],
             "state": _state_column(state),
             "reason": pc.coalesce(submitted["reason"], last_reason),
-            "wait_s": wait_us / US_PER_S,
+            "wait_s": nullable_floats(np.where(_is_rejected(submitted["reason"]), np.nan, wait_us / US_PER_S)),
             "nominal_s": submitted["nominal_s"],
             "restarts": np.maximum(attempts.sizes - 1, 0).astype(np.int32),
             "preemptions": attempts.sum(preempted).astype(np.int32),
@@ -102,6 +104,10 @@ def replica_table(submitted: pa.Table, pods: pa.Table, rows: Ints, t_end_us: int
             **{name: submitted[name] for name in REQUESTS},
         }
     )
+
+
+def _is_rejected(reasons: pa.ChunkedArray) -> Any:
+    return np.asarray(pc.fill_null(pc.starts_with(reasons.cast(pa.string()), states.REJECTED), False), dtype=np.bool_)
 
 
 def job_table(replicas: pa.Table) -> pa.Table:
@@ -134,7 +140,7 @@ def job_table(replicas: pa.Table) -> pa.Table:
             "t_end_us": nullable_times(ended),
             "state": _state_column(state),
             "reason": take(replicas["reason"], np.where(first_lost >= 0, first_lost, first_reason)),
-            "wait_s": jobs.max(floats(replicas["wait_s"])),
+            "wait_s": nullable_floats(jobs.max(floats(replicas["wait_s"]))),
             "jct_s": nullable_floats(np.where(completed, (ended - submitted) / US_PER_S, np.nan)),
             "nominal_s": nullable_floats(jobs.max(ideal_ends)),
             **{name: jobs.sum(ints(replicas[name])).astype(np.int32) for name in ("restarts", "preemptions")},

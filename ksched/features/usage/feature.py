@@ -132,7 +132,8 @@ class UsageFeature(Feature[UsageOptions]):
         return [WarningRecord("unmeasured-usage", text)]
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
-        return Accounts(self._usage, self._metrics.sizes, self._samples or [end_ns]).tables(self._demands, self._wanted)
+        samples = [time for time in self._samples if time <= end_ns]
+        return Accounts(self._usage, self._metrics.sizes, samples or [end_ns]).tables(self._demands, self._wanted)
 
 
 FEATURE = UsageFeature

@@ -11,7 +11,7 @@ from ksched.common.warning_record import Rank, WarningRecord
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.diagnostics.plugin_values import PluginValues
 from ksched.framework.groups.group_placement import GroupPlacementPlugins
-from ksched.framework.jobs.capacity import CapacityModel, count_on_devices
+from ksched.framework.jobs.capacity import CapacityModel
 from ksched.framework.jobs.node_limits import PlannedNodes
 from ksched.framework.jobs.node_request import Fit, NodeChooser, NodeRequest
 from ksched.framework.jobs.owners import Owners
@@ -119,6 +119,7 @@ class PlanBasis:
             GroupPlacementPlugins(framework.profile, framework.records) if points["placementGenerate"] else None
         )
         self._topology = next((policy for policy in policies if policy.job_stage == "topology"), None)
+        self.store.domains = self.lasting_domains
         self.has_domains = self._placements is not None or self._topology is not None
         self._now = 0
         self._planned_for = -1
@@ -228,6 +229,25 @@ class PlanBasis:
             return (None,)
         return [None if nodes is None else np.isin(cycle.cluster.names, list(nodes)) for nodes in domains.values()]
 
+    def lasting_domains(self, job: Job) -> Sequence[BoolArray | None]:
+        """Return :meth:`domains`, or those of the level that a topology policy requires of a job."""
+        if self._topology is None or not hasattr(self._topology.instance, "required_domains"):
+            return self.domains(job)
+        pods = [job.template, *job.pods.values()]
+        required: list[BoolArray] | None = self._topology.call("required_domains", pods, self.nodes)
+        return required or self.domains(job)
+
+    def obstacle(self, job: Job) -> str | None:
+        """Return why a job does not fit the node table as it is, if it does not. Do not call it during a plan."""
+        shapes = job.missing_shapes()
+        free = self.capacity.free_with_devices()
+        for domain in self.lasting_domains(job):
+            if len(self.capacity.fit(shapes, free, None if domain is None else domain * len(shapes))) == len(shapes):
+                return None
+        if len(self.capacity.fit(shapes, free)) == len(shapes):
+            return "no topology domain holds all its pods"
+        return self.capacity.shortage(shapes, free)
+
     def node_chooser(self, pods: Sequence[PodView], size: int) -> NodeChooser | None:
         """Ask the topology policy, if there is one, how it chooses the nodes of such pods."""
         if self._topology is None:
@@ -312,17 +332,10 @@ class PlanBasis:
             framework.note_rejections(evaluation, filtered)
             first = filtered.first
             verdicts = {row: framework.verdicts[first.item(row)] for row in rows if first[row] != PASSES}
-            rejections = {
+            return {
                 row: f"{verdict.plugin} rejects node {table.node_names[row]}: {'; '.join(verdict.reasons)}"
                 for row, verdict in verdicts.items()
             }
-            if self.capacity.shares_gpus and pod.gpu is not None:
-                # For unequal pods or a topology the search goes by totals, but single devices must hold the pods.
-                pods_per_node = np.bincount(np.array(rows, np.intp), minlength=table.n)
-                is_short = pods_per_node > count_on_devices(pod, NodeView(table))
-                for row in is_short.nonzero()[0].tolist():
-                    rejections.setdefault(row, f"node {table.node_names[row]} has too few free GPUs")
-        return rejections
 
 
 def _has_only_modelled_filters(framework: Framework) -> bool:

@@ -9,12 +9,24 @@ from typing import TYPE_CHECKING, NamedTuple
 import numpy as np
 
 from ksched.framework.jobs.node_limits import Labels, has_labels
-from ksched.framework.jobs.packing import pack
+from ksched.framework.jobs.packing import (
+    GAVE_UP,
+    Devices,
+    GangPods,
+    Packing,
+    Place,
+    count_fitting,
+    count_places,
+    fullest_devices,
+    largest_first,
+    pack,
+    tightest_nodes,
+)
 from ksched.objects import PODS, Node, PodSpec, find_untolerated
 from ksched.objects.gpu import GPU_RESOURCES
 from ksched.objects.wellknown import MAX_PER_NODE_LABEL, ONE_PER_NODE_LABEL
 from ksched.tables import NODE, WHOLE, Memo, NodeTable, NodeView, PodView, SpecInfo
-from ksched.tables.arrays import BoolArray, Int64Array, IntArray
+from ksched.tables.arrays import BoolArray, Int64Array
 from ksched.tables.unknown_names import note_unshown_request
 
 if TYPE_CHECKING:
@@ -26,24 +38,8 @@ MANY = 1 << 31
 _CORDON = "node.kubernetes.io/unschedulable"
 _Constraints = tuple[str, Labels]
 """The node constraints of a pod's spec as text, and the node labels that a job policy requires."""
-Devices = tuple[int, ...]
 DeviceChoices = dict[int, list[Devices]]
 """By a node's row, the GPU devices for the first pod of a job that lands there, for the second, and so on."""
-
-
-def count_fitting(free: Int64Array, request: Int64Array) -> Int64Array:
-    """Return how many pods with the same request fit on each node, int64[nodes].
-
-    Args:
-        free: Free amounts, int64[resources, nodes]; negative where a node is overcommitted.
-        request: One pod's request, int64[resources]. Zeros are ignored; at least one amount must be positive.
-    """
-    if 0 in request.tolist():
-        rows = request.nonzero()[0]
-        free = free.take(rows, 0)
-        request = request.take(rows)
-    counts: Int64Array = np.maximum(np.minimum.reduce(free // request[:, None]), 0)
-    return counts
 
 
 def count_on_devices(pod: PodView, nodes: NodeView) -> Int64Array:
@@ -264,6 +260,14 @@ class CapacityModel:
             gpus = nodes.devices.milli_free
         return np.array([gpus if name == CLAIMED_GPUS else amount(name) for name in self.resources])
 
+    def free_with_devices(self, *, empty: bool = False, rows: list[int] | None = None) -> Int64Array:
+        """Return :meth:`free`, followed by a row for each GPU device if pods share GPUs."""
+        free = self.free(empty=empty, rows=rows)
+        if not self.shares_gpus:
+            return free
+        devices = NodeView(self.table, rows).devices.free.T
+        return np.vstack([free, np.where(devices < 0, devices, WHOLE) if empty else devices])
+
     @staticmethod
     def totals(free: Int64Array) -> Int64Array:
         """Add up the ``free`` amounts of the nodes that are not overcommitted, int64[resources]."""
@@ -279,23 +283,60 @@ class CapacityModel:
             return Placement(rows, shapes)
         return OnDevices(rows, shapes, [*devices, *[()] * (len(rows) - len(devices))])
 
+    def devices_for(self, shapes: list[int], free: list[int]) -> list[Devices]:
+        """Choose the devices of some pods on one node, where so much of each is ``free``. A pod may find none."""
+        left = list(free)
+        chosen = [self.take_devices(shape, left) for shape in shapes]
+        if list(map(len, chosen)) == self.gpus[shapes, 1].tolist():
+            return chosen
+        # Only their GPUs are in question, so each pod asks for one slot of a node that has enough.
+        count = len(shapes)
+        ones = np.ones((count, 1), dtype=np.int64)
+        pods = GangPods(ones, self.gpus[shapes], ones[:, 0], ones)
+        places = pack(pods, count, np.array([[count, *free]]).T, np.array([count])).places
+        return chosen if places is None else [devices for ((_, devices),) in places]
+
     def take_devices(self, shape: int, free: list[int], chosen: Devices = ()) -> Devices:
         """Subtract a pod from a node's ``free`` devices: the ``chosen`` ones, or else the fullest that fit, if any."""
         milli, count = self.gpus[shape].tolist()
-        if not chosen:
-            fitting = sorted((device for device, left in enumerate(free) if left >= milli), key=free.__getitem__)
-            chosen = tuple(fitting[:count]) if len(fitting) >= count else ()
+        chosen = chosen or fullest_devices(free, milli, count)
         for device in chosen:
             free[device] -= milli
         return chosen
 
+    def on_devices(self, pods: Placement, free: Mapping[int, list[int]], given: Sequence[Devices] = ()) -> OnDevices:
+        """Give pods devices, of which so much is ``free`` on each node. Some have been ``given`` theirs."""
+        devices = [*given, *[()] * (len(pods.rows) - len(given))]
+        open_pods: defaultdict[int, list[int]] = defaultdict(list)
+        for pod, (node, shape) in enumerate(zip(*pods, strict=True)):
+            if node in free and devices[pod]:
+                self.take_devices(shape, free[node], devices[pod])
+            elif node in free and self.gpus.item(shape, 1):
+                open_pods[node].append(pod)
+        for node, members in open_pods.items():
+            chosen = self.devices_for([pods.shapes[pod] for pod in members], free[node])
+            for pod, own in zip(members, chosen, strict=True):
+                devices[pod] = own
+        return OnDevices(pods.rows, pods.shapes, devices)
+
+    def place_in(self, free: Int64Array, rows: list[int], shapes: list[int]) -> Placement:
+        """Return the placement of pods on nodes on which they fit ``free``, with their devices if pods share GPUs."""
+        if not self.shares_gpus:
+            return Placement(rows, shapes)
+        devices = {node: free[len(self.resources) :, node].tolist() for node in set(rows)}
+        return self.on_devices(Placement(rows, shapes), devices)
+
     def add(self, free: Int64Array, placement: Placement, sign: int = 1) -> None:
-        """Add the requests of placed pods to ``free``, or subtract them."""
+        """Add what placed pods hold to ``free``, with or without devices, or subtract it."""
+        resources = len(self.resources)
         if len(placement.rows) == 1 and placement.rows[0] >= 0:
-            free[:, placement.rows[0]] += sign * self.requests[placement.shapes[0]]
+            free[:resources, placement.rows[0]] += sign * self.requests[placement.shapes[0]]
         elif placement.rows and self.table.n:
             rows = np.array(placement.rows)
-            np.add.at(free.T, rows, self.requests[placement.shapes] * (sign * (rows >= 0))[:, None])
+            np.add.at(free[:resources].T, rows, self.requests[placement.shapes] * (sign * (rows >= 0))[:, None])
+        for node, shape, devices in zip(*placement, placement.devices if len(free) > resources else (), strict=False):
+            for device in devices if node >= 0 else ():
+                free[resources + device, node] += sign * self.gpus.item(shape, 0)
 
     def eligible(self, shape: int) -> BoolArray:
         """Return the nodes whose labels and taints admit a shape, bool[nodes]."""
@@ -353,13 +394,9 @@ class CapacityModel:
             self._exclusions[key] = (version, ", ".join(f"{number} node(s) {text}" for text, number in ordered))
         return self._exclusions[key][1]
 
-    def room(self, shape: int, free: Int64Array, vacated: BoolArray | bool = False) -> Int64Array:
-        """Count the pods of a shape that fit on each node. The present GPU devices count unless it is ``vacated``."""
-        counts = np.minimum(count_fitting(free, self.requests[shape]), self.most(shape))
-        if self.shares_gpus and self.examples[shape].gpu is not None:
-            on_devices = count_on_devices(self.examples[shape], NodeView(self.table))
-            counts = np.where(vacated, counts, np.minimum(counts, on_devices))
-        return counts
+    def room(self, shape: int, free: Int64Array) -> Int64Array:
+        """Count the pods of a shape that fit on each node, and on its devices if ``free`` has them."""
+        return np.minimum(count_places(free, self.requests[shape], self.gpus[shape]), self.most(shape))
 
     def most(self, shape: int, limits: Int64Array | None = None) -> Int64Array:
         """Return how many pods of a shape each node may take within ``limits``, whatever is free there."""
@@ -379,12 +416,7 @@ class CapacityModel:
         return self.table.n == 1 or bool(count_fitting(free, request).sum() == count_fitting(totals[:, None], request))
 
     def fit(
-        self,
-        shapes: list[int],
-        free: Int64Array,
-        limits: Int64Array | None = None,
-        vacated: BoolArray | bool = False,
-        least: int | None = None,
+        self, shapes: list[int], free: Int64Array, limits: Int64Array | None = None, least: int | None = None
     ) -> list[int]:
         """Assign nodes to as many of the first pods as fit, tightest nodes first and within ``limits``.
 
@@ -393,42 +425,50 @@ class CapacityModel:
         if not shapes:
             return []
         if shapes.count(shapes[0]) == len(shapes):
-            return tightest_nodes(self.room(shapes[0], free, vacated), limits, len(shapes))
+            return tightest_nodes(self.room(shapes[0], free), limits, len(shapes))
         limits = self._shared_limits(shapes, limits)
-        rows = self._fit_largest_first(shapes, free, limits, vacated)
-        if len(rows) == len(shapes):
-            return rows
+        places = _in_order(shapes, largest_first(self._gang(shapes), free.copy(), limits.copy()))
 
         # Optional pods may have taken the places of those before them.
         required = shapes[:least]
-        if len(rows) < len(required) < len(shapes):
-            rows = self._fit_largest_first(required, free, limits, vacated)
-        if len(rows) < len(required):
-            packed = self._pack(required, len(required), free, limits, vacated)
-            if not packed:
-                return rows
-            rows = _rows_in_order(required, packed)
+        if len(places) < len(required):
+            packed = self.pack(required, len(required), free, limits).places
+            if packed is None:
+                return [node for node, _ in places]
+            places = _in_order(required, packed)
 
+        rows = [node for node, _ in places]
         left = free.copy()
-        self.add(left, Placement(rows, shapes[: len(rows)]), -1)
+        self.add(left, OnDevices(rows, shapes[: len(rows)], [devices for _, devices in places]), -1)
         unused = limits - np.bincount(np.array(rows, dtype=np.intp), minlength=len(limits))
         for shape in shapes[len(rows) :]:
-            taken = self._take_nodes(shape, 1, left, unused, vacated)
+            (taken,) = largest_first(self._gang([shape]), left, unused)
             if not taken:
                 break
-            rows += taken
+            rows.append(taken[0][0])
         return rows
 
-    def quorum_first(self, shapes: list[int], least: int) -> list[int]:
-        """Order the positions of a gang's pods so that the empty cluster holds the first ``least``, if it holds any."""
-        empty = self.free(empty=True)
+    def pack(self, shapes: list[int], least: int, free: Int64Array, limits: Int64Array | None = None) -> Packing:
+        """Search for the places of any ``least`` of some pods. They are by shape, in the order of the first pods."""
+        return pack(self._gang(shapes), least, free, self._shared_limits(shapes, limits))
+
+    def _gang(self, shapes: list[int]) -> GangPods:
+        counts = Counter(shapes)
+        distinct = list(counts)
+        most = np.array([self.most(shape) for shape in distinct])
+        return GangPods(self.requests[distinct], self.gpus[distinct], np.array(list(counts.values())), most)
+
+    def quorum_first(self, shapes: list[int], least: int, domains: Sequence[BoolArray | None]) -> list[int]:
+        """Order the positions of a gang's pods so that an empty domain holds the first ``least``, if one holds any."""
+        empty = self.free_with_devices(empty=True)
         order = list(range(len(shapes)))
-        if len(self.fit(shapes[:least], empty, vacated=True)) == least:
+        options = [None if domain is None else domain * least for domain in domains]
+        if any(len(self.fit(shapes[:least], empty, limits)) == least for limits in options):
             return order
-        packed = self._pack(shapes, least, empty, self._shared_limits(shapes, None), True)
+        packings = (self.pack(shapes, least, empty, limits).places for limits in options)
         members = []
-        for shape, rows in packed.items():
-            members += [at for at in order if shapes[at] == shape][: len(rows)]
+        for shape, places in zip(dict.fromkeys(shapes), next(filter(None, packings), ()), strict=False):
+            members += [at for at in order if shapes[at] == shape][: len(places)]
         return list(dict.fromkeys(members + order))
 
     def _shared_limits(self, shapes: list[int], limits: Int64Array | None) -> Int64Array:
@@ -436,47 +476,11 @@ class CapacityModel:
         most = self.apart[shapes[0]] if self.apart.keys() >= set(shapes) else MANY
         return np.full(self.table.n, most, dtype=np.int64) if limits is None else np.minimum(limits, most)
 
-    def _fit_largest_first(
-        self, shapes: list[int], free: Int64Array, limits: Int64Array, vacated: BoolArray | bool
-    ) -> list[int]:
-        """Let the largest pods choose first, since the small ones fit in what those leave."""
-        left = free.copy()
-        unused = limits.copy()
-        largest = np.maximum(free.max(axis=1, initial=0), 1)
-        rows_by_shape = {}
-        for shape, count in sorted(Counter(shapes).items(), key=lambda item: -(self.requests[item[0]] / largest).max()):
-            rows_by_shape[shape] = self._take_nodes(shape, count, left, unused, vacated)
-        return _rows_in_order(shapes, rows_by_shape)
-
-    def _take_nodes(
-        self, shape: int, count: int, left: Int64Array, unused: Int64Array, vacated: BoolArray | bool
-    ) -> list[int]:
-        """Choose nodes for up to ``count`` pods, and subtract them from the amounts ``left`` and ``unused`` limits."""
-        rows = tightest_nodes(self.room(shape, left, vacated), unused, count)
-        self.add(left, Placement(rows, [shape] * len(rows)), -1)
-        np.subtract.at(unused, rows, 1)
-        return rows
-
-    def _pack(
-        self, shapes: list[int], least: int, free: Int64Array, limits: Int64Array, vacated: BoolArray | bool
-    ) -> dict[int, list[int]]:
-        """Search for the node rows of any ``least`` of some pods, by shape. The result is empty if there are none."""
-        distinct, pods = np.unique(shapes, return_counts=True)
-        room = np.array([self.room(shape, free, vacated) for shape in distinct.tolist()])
-        counts = pack(self.requests[distinct], pods, least, free, room, limits).counts
-        if counts is None:
-            return {}
-        nodes = np.arange(len(limits))
-        return {shape: nodes.repeat(own).tolist() for shape, own in zip(distinct.tolist(), counts, strict=True)}
-
     def places_needed(self, shapes: list[int]) -> list[tuple[int, int]]:
         """List shapes with the number of such pods that must fit, or :meth:`fit` cannot place all of ``shapes``.
 
-        The place of a pod could also hold a smaller one. Nothing is listed if pods share GPUs, since :meth:`fit` then
-        goes by the totals of vacated nodes, and counts go by their devices.
+        The place of a pod could also hold a smaller one.
         """
-        if self.shares_gpus:
-            return []
         key = tuple(shapes)
         needed = self._places_needed.get(key)
         if needed is None:
@@ -499,7 +503,9 @@ class CapacityModel:
         """Explain why some pods do not fit. ``labels`` are those of the nodes that the ``limits`` allow."""
         if not self.table.n:
             return "there is no node"
-        placed = len(self.fit(shapes, free, limits, True))
+        placed = len(self.fit(shapes, free, limits))
+        if placed < len(shapes) and not self.pack(shapes, len(shapes), free, limits).is_impossible:
+            return GAVE_UP
         shape = shapes[min(placed, len(shapes) - 1)]
         usable = self.eligible(shape)
         if limits is not None:
@@ -509,7 +515,7 @@ class CapacityModel:
             return f"no node is usable{excluded and ': '}{excluded}"
         short = [
             name
-            for name, amounts, request in zip(self.resources, free[:, usable], self.requests[shape], strict=True)
+            for name, amounts, request in zip(self.resources, free[:, usable], self.requests[shape], strict=False)
             if request and (amounts.clip(0) // request).sum() < shapes.count(shape)
         ]
         text = f"{placed} of {len(shapes)} pods fit"
@@ -520,25 +526,12 @@ class CapacityModel:
         return text
 
 
-def _rows_in_order(shapes: list[int], rows_by_shape: dict[int, list[int]]) -> list[int]:
-    """Hand out the node rows of each shape to the pods, up to the first one that gets none."""
-    rows = []
+def _in_order(shapes: list[int], places: list[list[Place]]) -> list[Place]:
+    """Hand out the places of each shape to the pods, up to the first one that gets none."""
+    by_shape = dict(zip(dict.fromkeys(shapes), map(list, places), strict=True))
+    ordered = []
     for shape in shapes:
-        if not rows_by_shape[shape]:
+        if not by_shape[shape]:
             break
-        rows.append(rows_by_shape[shape].pop())
-    return rows
-
-
-def tightest_nodes(room: Int64Array, limits: Int64Array | None, count: int) -> list[int]:
-    """Return a node row for up to ``count`` pods, on the nodes with the least ``room`` first."""
-    if limits is not None:
-        room = np.minimum(room, limits)
-    order: IntArray = (room > 0).nonzero()[0]
-    if not len(order):
-        return []
-    if count == 1:
-        return [order.item(room[order].argmin())]
-    order = order[room[order].argsort(kind="stable")[:count]]
-    rows: list[int] = order.repeat(np.minimum(room[order], count))[:count].tolist()
-    return rows
+        ordered.append(by_shape[shape].pop())
+    return ordered

@@ -118,8 +118,10 @@ class Confinement:
         """Give each of some unequal pods a node on which it leaves room for the others, if there are such nodes."""
         capacity = self._capacity
         if not start.is_reserved:  # earlier jobs may have landed on its planned nodes
-            rows = capacity.fit(start.shapes, capacity.free())
-            start = start._replace(nodes=[capacity.table.node_names[row] for row in rows], devices=())
+            free = capacity.free_with_devices()
+            rows = capacity.fit(start.shapes, free)
+            devices = capacity.place_in(free, rows, start.shapes[: len(rows)]).devices
+            start = start._replace(nodes=[capacity.table.node_names[row] for row in rows], devices=devices)
         if len(start.nodes) == len(pods) and capacity.shapes_of(pods) == start.shapes:
             self._pin(job, start, pods)
 
@@ -149,9 +151,9 @@ class Confinement:
         table = capacity.table
         # The job may use what is free now, and will still be free once all other starts have their capacity.
         self._planner.reset_room()
-        free = capacity.free()
-        usable = self._planner.room.free()
-        capacity.add(usable, capacity.placement(start.nodes, start.shapes))
+        free = capacity.free_with_devices()
+        usable = self._planner.room.free_with_devices()
+        capacity.add(usable, capacity.placement(start.nodes, start.shapes, start.devices))
         usable = np.minimum(usable, free)
         limits = None
         if start.limits is not None:

@@ -9,9 +9,9 @@ import numpy as np
 
 from ksched.framework.jobs.capacity import CapacityModel
 from ksched.tables import NodeView
-from ksched.tables.arrays import BoolArray, Int64Array
+from ksched.tables.arrays import Int64Array
 
-Fit = Callable[[list[int], Int64Array, Int64Array | None, BoolArray | bool], list[int]]
+Fit = Callable[[list[int], Int64Array, Int64Array | None], list[int]]
 """A function with the arguments and result of :meth:`CapacityModel.fit`."""
 
 
@@ -35,10 +35,9 @@ class NodeRequest:
         shapes: list[int],
         free: Int64Array,
         limits: Int64Array | None,
-        vacated: BoolArray | bool,
     ) -> None:
         ((shape, self.alike),) = Counter(shapes).most_common(1)
-        room = capacity.room(shape, free, vacated)
+        room = capacity.room(shape, free)
         self.nodes = NodeView(capacity.table)
         self.size = len(shapes)
         self.least = least
@@ -48,12 +47,11 @@ class NodeRequest:
         self._shapes = shapes
         self._free = free
         self._limits = limits
-        self._vacated = vacated
 
     def fit(self, most: Int64Array) -> list[int]:
         """Return the node rows of as many of the pods as fit with at ``most`` so many on each node, int64[nodes]."""
         limits = most if self._limits is None else np.minimum(most, self._limits)
-        return self._capacity.fit(self._shapes, self._free, limits, self._vacated, self.least)
+        return self._capacity.fit(self._shapes, self._free, limits, self.least)
 
 
 NodeChooser = Callable[[NodeRequest], list[int]]

@@ -1,66 +1,150 @@
-"""Decide with an integer programme whether unequal pods fit together. A greedy order misses some arrangements."""
+"""Decide whether a gang fits some free capacity, node by node and GPU by GPU. Rejection and all plans ask :func:`pack`.
+
+Free capacity is int64[amounts, nodes]. Its rows are the resources and then, if pods share GPUs, each device of a node.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
 import numpy as np
 
-from ksched.tables.arrays import Int64Array
+from ksched.framework.jobs.packing_programme import Problem, solve
+from ksched.tables.arrays import Int64Array, IntArray
 
-# These bound the solver's work. Unlike a time limit, they give the same result on every machine.
-_MAX_SHAPES = 8
-_MAX_VARIABLES = 2000
-_MAX_BRANCHES = 100
-_INFEASIBLE = 2
-"""A status of ``scipy.optimize.milp``."""
-_Matrix = tuple[tuple[int, ...], ...]
+Devices = tuple[int, ...]
+Place = tuple[int, Devices]
+"""The node of a pod, and its GPU devices there if those are counted."""
+GAVE_UP = "the search for a place for all its pods gave up"
+
+
+class GangPods(NamedTuple):
+    """The pods of a gang, by shape.
+
+    Attributes:
+        requests: Of one pod, int64[shapes, resources].
+        gpus: The thousandths that it needs of each GPU, and the number of GPUs, int64[shapes, 2].
+        counts: The number of pods, int64[shapes].
+        most: How many of them each node may take, whatever is free there, int64[shapes, nodes].
+    """
+
+    requests: Int64Array
+    gpus: Int64Array
+    counts: Int64Array
+    most: Int64Array
+
+    def room(self, shape: int, free: Int64Array) -> Int64Array:
+        """Count the pods of a shape that fit on each node, without the other shapes."""
+        room: Int64Array = np.minimum(count_places(free, self.requests[shape], self.gpus[shape]), self.most[shape])
+        return room
 
 
 class Packing(NamedTuple):
-    """How many pods of each shape go to each node, int64[shapes, nodes], or None if no arrangement was found."""
+    """The places of a quorum by shape, or None if no arrangement was found."""
 
-    counts: Int64Array | None
+    places: list[list[Place]] | None
     is_impossible: bool = False
-    """Whether it is proven that there is none."""
+    """Whether it is proven that there is none. Otherwise the search has given up."""
 
 
-def pack(
-    requests: Int64Array, pods: Int64Array, least: int, free: Int64Array, room: Int64Array, limits: Int64Array
-) -> Packing:
-    """Find nodes for ``least`` of some pods.
+def count_fitting(free: Int64Array, request: Int64Array) -> Int64Array:
+    """Return how many pods with the same request fit on each node, int64[nodes].
 
     Args:
-        requests: Of one pod, int64[shapes, resources].
-        pods: The number of pods, int64[shapes].
-        least: How many of them need a node.
-        free: Free amounts, int64[resources, nodes].
-        room: How many pods of a shape fit on a node without the other shapes, int64[shapes, nodes].
-        limits: The most pods on each node, int64[nodes].
+        free: Free amounts, int64[resources, nodes]; negative where a node is overcommitted.
+        request: One pod's request, int64[resources]. Zeros are ignored; at least one amount must be positive.
     """
-    room = np.minimum(np.minimum(room, pods[:, None]), limits).clip(0)
-    # Among so many nodes with room for a pod, the other pods leave one untouched.
-    room[(room > 0).cumsum(axis=1) > least] = 0
-    used = room.any(axis=0)
-    amounts = np.column_stack([requests, np.ones_like(pods)])  # a limit is one more resource
-    capacities = np.vstack([free[:, used].clip(0), limits[used]])
+    if 0 in request.tolist():
+        rows = request.nonzero()[0]
+        free = free.take(rows, 0)
+        request = request.take(rows)
+    counts: Int64Array = np.maximum(np.minimum.reduce(free // request[:, None]), 0)
+    return counts
 
-    placeable = np.minimum(pods, room.sum(axis=1))
+
+def count_places(free: Int64Array, request: Int64Array, gpus: Int64Array) -> Int64Array:
+    """Do :func:`count_fitting` for free capacity with devices, and a pod that needs these ``gpus``."""
+    counts = count_fitting(free[: len(request)], request)
+    milli, devices = gpus.tolist()
+    if milli and len(free) > len(request):
+        counts = np.minimum(counts, (np.maximum(free[len(request) :], 0) // milli).sum(0) // devices)
+    return counts
+
+
+def tightest_nodes(room: Int64Array, limits: Int64Array | None, count: int) -> list[int]:
+    """Return a node row for up to ``count`` pods, on the nodes with the least ``room`` first."""
+    if limits is not None:
+        room = np.minimum(room, limits)
+    order: IntArray = (room > 0).nonzero()[0]
+    if not len(order):
+        return []
+    if count == 1:
+        return [order.item(room[order].argmin())]
+    order = order[room[order].argsort(kind="stable")[:count]]
+    rows: list[int] = order.repeat(np.minimum(room[order], count))[:count].tolist()
+    return rows
+
+
+def fullest_devices(free: Sequence[int], milli: int, count: int) -> Devices:
+    """Return the fullest devices of a node that have so much free; none if there are too few."""
+    fitting = sorted((device for device, left in enumerate(free) if left >= milli), key=free.__getitem__)
+    return tuple(fitting[:count]) if len(fitting) >= count else ()
+
+
+def pack(pods: GangPods, least: int, free: Int64Array, limits: Int64Array) -> Packing:
+    """Find places for any ``least`` of some pods, with at most ``limits`` on each node. A topology sets those."""
+    room = np.array([pods.room(shape, free) for shape in range(len(pods.counts))])
+    room = np.minimum(np.minimum(room, pods.counts[:, None]), limits).clip(0)
+    placeable = np.minimum(pods.counts, room.sum(axis=1))
     if placeable.sum() < least:
         return Packing(None, is_impossible=True)
-    smallest = np.sort(np.repeat(amounts, placeable, axis=0), axis=0)[:least]
-    if _exceeds_a_resource(smallest, capacities):
-        return Packing(None, is_impossible=True)
-    if len(pods) > _MAX_SHAPES or np.count_nonzero(room) > _MAX_VARIABLES:
-        return Packing(None)
+    places = largest_first(pods, free.copy(), limits.copy())
+    if sum(map(len, places)) >= least:
+        return Packing(places)
 
-    packing = _solve_cached(_frozen(amounts), tuple(pods.tolist()), least, _frozen(capacities), _frozen(room[:, used]))
-    if packing.counts is None:
-        return packing
-    counts = np.zeros_like(room)
-    counts[:, used] = packing.counts
-    return Packing(counts)
+    # Among so many nodes with room for a pod, the other pods leave one untouched.
+    room[(room > 0).cumsum(axis=1) > least] = 0
+    nodes = room.any(axis=0).nonzero()[0]
+    resources = pods.requests.shape[1]
+    amounts = np.column_stack([pods.requests, np.ones_like(pods.counts)])  # a limit is one more resource
+    capacities = np.vstack([free[:resources, nodes].clip(0), limits[nodes].clip(max=least)])
+    devices = free[resources:, nodes].clip(0)
+    gpus = pods.gpus * (len(devices) > 0)
+    if _exceeds_a_resource(_smallest(amounts, placeable, least), capacities):
+        return Packing(None, is_impossible=True)
+    if _exceeds_a_resource(_smallest(gpus[:, :1], placeable, least), devices.reshape(1, -1)):
+        return Packing(None, is_impossible=True)
+
+    arrays = amounts, gpus, pods.counts[:, None], capacities, devices, room[:, nodes]
+    found, is_impossible = _solve_cached(least, *(tuple(map(tuple, array.tolist())) for array in arrays))
+    if found is None:
+        return Packing(None, is_impossible)
+    return Packing([[(nodes.item(node), on) for node, on in of_shape] for of_shape in found])
+
+
+def largest_first(pods: GangPods, free: Int64Array, limits: Int64Array) -> list[list[Place]]:
+    """Let the largest pods take places from ``free`` and ``limits`` first: the small ones fit in what those leave."""
+    resources = pods.requests.shape[1]
+    largest = np.maximum(free[:resources].max(axis=1, initial=0), 1)
+    places: list[list[Place]] = [[] for _ in pods.counts]
+    for shape in np.argsort(-(pods.requests / largest).max(axis=1), kind="stable").tolist():
+        nodes = tightest_nodes(pods.room(shape, free), limits, pods.counts.item(shape))
+        np.subtract.at(free[:resources].T, nodes, pods.requests[shape])
+        np.subtract.at(limits, nodes, 1)
+        milli, count = pods.gpus[shape].tolist()
+        for node in nodes:
+            devices = fullest_devices(free[resources:, node].tolist(), milli, count) if milli else ()
+            for device in devices:
+                free[resources + device, node] -= milli
+            places[shape].append((node, devices))
+    return places
+
+
+def _smallest(amounts: Int64Array, counts: Int64Array, least: int) -> Int64Array:
+    """Return the ``least`` smallest amounts of each resource, among so many pods of each shape."""
+    return np.sort(np.repeat(amounts, counts, axis=0), axis=0)[:least]
 
 
 def _exceeds_a_resource(amounts: Int64Array, capacities: Int64Array) -> bool:
@@ -69,48 +153,13 @@ def _exceeds_a_resource(amounts: Int64Array, capacities: Int64Array) -> bool:
         if asked.sum(dtype=np.float64) > capacity.sum(dtype=np.float64):
             return True
         for size in np.unique(asked[asked > 0]):
-            if np.count_nonzero(asked >= size) > np.minimum(capacity // size, capacities[-1]).sum():
+            if np.count_nonzero(asked >= size) > np.minimum(capacity // size, len(asked)).sum():
                 return True
     return False
 
 
-def _frozen(matrix: Int64Array) -> _Matrix:
-    return tuple(map(tuple, matrix.tolist()))
-
-
-@lru_cache(maxsize=256)  # backfilling asks about the same future in plan after plan
-def _solve_cached(amounts: _Matrix, pods: tuple[int, ...], least: int, capacities: _Matrix, room: _Matrix) -> Packing:
-    return _solve(np.array(amounts), np.array(pods), least, np.array(capacities), np.array(room))
-
-
-def _solve(amounts: Int64Array, pods: Int64Array, least: int, capacities: Int64Array, room: Int64Array) -> Packing:
-    """Solve the programme that has a variable for each shape on each node with room for it."""
-    from scipy.optimize import Bounds, milp
-    from scipy.sparse import csc_array
-
-    shapes, nodes = room.nonzero()
-    count = len(nodes)
-    # There is a constraint for all pods, one for each shape, and one for each resource of each node.
-    resource_rows = 1 + len(pods) + np.arange(capacities.size).reshape(capacities.shape)
-    rows = np.vstack([np.zeros_like(shapes), 1 + shapes, resource_rows[:, nodes]])
-    shares = amounts[shapes].T / capacities[:, nodes].clip(1)  # bytes would dwarf the solver's tolerances
-    weights = np.vstack([np.ones((2, count)), shares])
-    upper = np.concatenate([[least], pods, np.ones(capacities.size)])
-    lower = np.zeros_like(upper)
-    lower[0] = least
-    columns = np.tile(np.arange(count), len(rows))
-    matrix = csc_array((weights.ravel(), (rows.ravel(), columns)), shape=(len(upper), count), dtype=np.float64)
-    result = milp(
-        np.zeros(count),
-        integrality=np.ones_like(nodes),
-        bounds=Bounds(0, room[shapes, nodes]),
-        constraints=(matrix, lower, upper),
-        options={"node_limit": _MAX_BRANCHES},
-    )
-    if result.x is None:
-        return Packing(None, is_impossible=result.status == _INFEASIBLE)
-    counts = np.zeros_like(room)
-    counts[shapes, nodes] = result.x.round()
-    if (amounts.T @ counts > capacities).any():  # by less than the solver's tolerance
-        return Packing(None)
-    return Packing(counts)
+@lru_cache(maxsize=1024)  # backfilling asks about the same future in plan after plan
+def _solve_cached(least: int, *matrices: tuple[tuple[int, ...], ...]) -> tuple[list[list[Place]] | None, bool]:
+    amounts, gpus, counts, capacities, devices, room = (np.array(matrix, dtype=np.int64) for matrix in matrices)
+    devices = devices.reshape(-1, room.shape[1])
+    return solve(Problem(amounts, gpus, counts[:, 0], least, capacities, devices, room))

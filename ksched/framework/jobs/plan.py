@@ -128,7 +128,7 @@ class JobPlan(PlanState):
             keep_in_place(self, row)
             self.refused.add(row)
             return
-        free = self.free  # also notes that a policy which catches the error relies on the earlier starts
+        free = self.free_with_devices()  # also notes that a policy which catches the error relies on the earlier starts
         if problem == NO_CAPACITY:
             job = self.jobs.record(row)
             self.capacity.add(free, self.placement(row))

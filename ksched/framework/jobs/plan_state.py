@@ -12,9 +12,10 @@ from ksched.common.first_use import OnFirstUse
 from ksched.errors import PluginError
 from ksched.framework.diagnostics.mistakes import line_of
 from ksched.framework.jobs.basis import PlanBasis
-from ksched.framework.jobs.capacity import DeviceChoices, Devices, OnDevices, Placement
+from ksched.framework.jobs.capacity import DeviceChoices, OnDevices, Placement
 from ksched.framework.jobs.guesses import Guesses
 from ksched.framework.jobs.node_request import Fit, NodeChooser
+from ksched.framework.jobs.packing import Devices
 from ksched.framework.jobs.room import Kind
 from ksched.framework.jobs.table import JobTable
 from ksched.framework.jobs.timeline import Timeline
@@ -201,7 +202,7 @@ class PlanState:
     def room(self, row: int, *, empty: bool = False) -> Int64Array:
         """Count how many more pods of a job fit on each node, or would in an ``empty`` cluster, int64[nodes]."""
         if empty:
-            return self.capacity.room(self.jobs.shape[row], self.capacity.free(empty=True), True)
+            return self.capacity.room(self.jobs.shape[row], self.capacity.free_with_devices(empty=True))
         self.guesses.rely()
         return self._room.counts(self.planner.store.rows[row].shape)
 

@@ -136,8 +136,8 @@ class JobPlanner(PlanBasis):
         key = tuple(shapes)
         version = (capacity.table.structure, capacity.table.logs[NODE].position)
         if self._feasible.get(key) != version:
-            empty = capacity.free(empty=True)
-            if len(capacity.fit(shapes, empty, vacated=True)) < len(shapes):
+            empty = capacity.free_with_devices(empty=True)
+            if len(capacity.fit(shapes, empty)) < len(shapes):
                 return plugin, f"even in an empty cluster, {capacity.shortage(shapes, empty)}"
             self._feasible[key] = version
         return plugin, AWAITS_TURN

@@ -9,18 +9,10 @@ from typing import Any
 
 import numpy as np
 
-from ksched.framework.jobs.capacity import (
-    CLAIMED_GPUS,
-    MANY,
-    CapacityModel,
-    DeviceChoices,
-    Devices,
-    OnDevices,
-    Placement,
-    tightest_nodes,
-)
-from ksched.tables import NODE, USAGE, NodeView
-from ksched.tables.arrays import BoolArray, Int64Array, IntArray, grown
+from ksched.framework.jobs.capacity import CLAIMED_GPUS, MANY, CapacityModel, DeviceChoices, Placement
+from ksched.framework.jobs.packing import Devices, tightest_nodes
+from ksched.tables import NODE, USAGE
+from ksched.tables.arrays import Int64Array, IntArray, grown
 
 _BITS = 64
 _FIELD = (1 << _BITS) - 1
@@ -159,10 +151,7 @@ class Room:
         return self._basis != (self._nodes.position, self._capacity.resources, self._capacity.shares_gpus)
 
     def _amounts_of(self, rows: list[int] | None) -> Int64Array:
-        free = self._capacity.free(rows=rows).T
-        if self._capacity.shares_gpus:
-            return np.hstack([free, NodeView(self._capacity.table, rows).devices.free])
-        return free
+        return self._capacity.free_with_devices(rows=rows).T
 
     def _read(self, rows: list[int]) -> None:
         reads_devices = self._capacity.shares_gpus or CLAIMED_GPUS in self._capacity.resources
@@ -226,14 +215,10 @@ class Room:
         """Give pods their devices: the first have ``kept`` theirs, and the others get ``choices`` or the fullest."""
         free = {node: self.free_devices(self.states[node]) for node in set(placement.rows) - {-1}}
         unused = {node: iter(choices.get(node, ())) for node in free}
-        devices = []
-        for pod, (node, shape) in enumerate(zip(*placement, strict=True)):
-            if pod < len(kept):
-                devices.append(kept[pod] and self._capacity.take_devices(shape, free[node], kept[pod]))
-            else:
-                chosen = next(unused[node], ()) if self._capacity.gpus.item(shape, 1) else ()
-                devices.append(self._capacity.take_devices(shape, free[node], chosen))
-        return OnDevices(placement.rows, placement.shapes, devices)
+        given = list(kept)
+        for node, shape in list(zip(*placement, strict=True))[len(kept) :]:
+            given.append(next(unused[node], ()) if self._capacity.gpus.item(shape, 1) else ())
+        return self._capacity.on_devices(placement, free, given)
 
     def vacate(self, nodes: Iterable[int]) -> None:
         """Mark nodes that pods are leaving."""
@@ -253,12 +238,6 @@ class Room:
     def free_in(self, states: Sequence[int]) -> Int64Array:
         """Return :meth:`free_with_devices` for nodes in other states."""
         return self._unpacked(states)[:-1]
-
-    def vacated_mask(self) -> BoolArray:
-        """Return ``vacated`` as bool[nodes]."""
-        mask = np.zeros(len(self.states), dtype=np.bool_)
-        mask[list(self.vacated)] = True
-        return mask
 
     def holds(self, placement: Placement) -> bool:
         """Return whether the free amounts suffice for pods on given nodes."""
@@ -367,7 +346,7 @@ class Room:
         if not shapes or shapes.count(shapes[0]) != len(shapes):
             if any(self.total(shape) < places for shape, places in self._capacity.places_needed(shapes[:least])):
                 return []
-            return self._capacity.fit(shapes, self.free(), limits, self.vacated_mask(), least)
+            return self._capacity.fit(shapes, self.free_with_devices(), limits, least)
         if self.total(shapes[0]) < least:
             return []
         return tightest_nodes(self.counts(shapes[0]), limits, len(shapes))

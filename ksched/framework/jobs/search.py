@@ -55,9 +55,7 @@ class NodeSearch(NamedTuple):
         self, options: list[Int64Array | None], victims: Iterable[Victim]
     ) -> tuple[list[int], list[Victim]]:
         capacity, room, shapes, least, chosen_fit = self
-        free = room.free()
-        left = free.copy()
-        vacated = room.vacated_mask()
+        left = room.free_with_devices()
         fit_pods = chosen_fit or partial(capacity.fit, least=least)
         # Fitting is slow, and counts rule out most sets of victims. A topology policy has rules of its own.
         needed = [] if chosen_fit else capacity.places_needed(shapes[:least])
@@ -71,8 +69,7 @@ class NodeSearch(NamedTuple):
                 return []
             while unapplied:
                 capacity.add(left, *unapplied.pop())
-            changed = vacated | (left[0] > free[0])  # the first resource counts pods
-            return max([fit_pods(shapes, left, option, changed) for option in options], key=len, default=[])
+            return max([fit_pods(shapes, left, option) for option in options], key=len, default=[])
 
         rows = fit(NOWHERE)
         if len(rows) >= least:

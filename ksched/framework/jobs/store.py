@@ -10,11 +10,12 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from ksched.framework.groups.quorum import quorum
-from ksched.framework.jobs.capacity import CapacityModel, Devices, Placement
+from ksched.framework.jobs.capacity import CapacityModel, Placement
 from ksched.framework.jobs.columns import FIXED, TEXT_COLUMNS, Columns, PodsRow, Row, expected_run
 from ksched.framework.jobs.completed import CompletionLog
 from ksched.framework.jobs.graph import GraphStore
 from ksched.framework.jobs.node_limits import Labels
+from ksched.framework.jobs.packing import Devices
 from ksched.framework.jobs.queue import ExpectedEnds, JobQueue
 from ksched.framework.jobs.room import Room
 from ksched.framework.jobs.speeds import JobSpeeds
@@ -25,7 +26,7 @@ from ksched.objects.gpu import GPU_INDEX_ANNOTATION
 from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF, ScalingCurve
 from ksched.objects.wellknown import MODEL, QUEUE_LABEL, TENANT_LABEL, USER_LABEL, WORKLOAD_ANNOTATION
 from ksched.tables import PodView
-from ksched.tables.arrays import IntArray
+from ksched.tables.arrays import BoolArray, IntArray
 from ksched.tables.run_times import pace_on
 from ksched.tables.unknown_names import note, note_run_time
 from ksched.units import SECOND
@@ -142,6 +143,8 @@ class JobStore:
     def __init__(self, capacity: CapacityModel, objects: Listers, *, logs_completions: bool = False) -> None:
         self.capacity = capacity
         self.completions = CompletionLog(np.dtype(list(FIXED.items()))) if logs_completions else None
+        self.domains: Callable[[Job], Sequence[BoolArray | None]] = lambda job: (None,)
+        """Returns the sets of nodes within one of which a job has to run; None stands for all nodes."""
         self._succeeded: set[str] = set()
         self.columns = Columns()
         self.rows = self.columns.rows
@@ -488,7 +491,7 @@ class JobStore:
         is_uniform = job.shapes.count(job.shapes[0]) == job.own
         if not (is_uniform or job.nodes) and job.min_size < job.own:
             # Plans start the first pods of a job, so those have to be a quorum that can run.
-            order = self.capacity.quorum_first(job.shapes, job.min_size)
+            order = self.capacity.quorum_first(job.shapes, job.min_size, self.domains(job))
             job.pods = {own_pods[at].uid: own_pods[at] for at in order} | job.pods
             job.shapes = [job.shapes[at] for at in order]
         if job.nodes and not is_uniform:
@@ -498,7 +501,8 @@ class JobStore:
             job.worker_shape = self.capacity.shape_of(job.template)
         if job.submitted and job.own >= job.min_size:
             job.shapes = job.shapes_at(max(job.submitted, job.own))
-            job.min_size = job.template.gang_min
+            if job.worker_shape is None:  # a worker may find no room beside a larger pod that has yet to run
+                job.min_size = job.template.gang_min
 
     def _write_sizes(self, job: Job, exists: bool) -> None:
         row = job.row

@@ -141,7 +141,7 @@ recorded:
         memory or lost with its node, and not restarted); never_started; still_running (started, and unfinished when the
         run ended); deleted (started, then deleted by the trace, as services are)."]
       reason: [string, "Why it was lost or is waiting, such as Preempted or Insufficient cpu; else null."]
-      wait_s: [number, "Total wait, over all attempts, of the replica that waited longest.", s]
+      wait_s: [number, "Total wait, over all attempts, of the replica that waited longest; null for a rejected job.", s]
       jct_s: [number, "Job completion time: submission to end; null unless it completed.", s]
       nominal_s: [number, "Its JCT without waiting, at nominal speed; null: unknown, or until deleted.", s]
       restarts: [integer, "Pods created to replace others.", pods]
@@ -169,7 +169,7 @@ recorded:
         memory or lost with its node, and not restarted); never_started; still_running (started, and unfinished when the
         run ended); deleted (started, then deleted by the trace, as services are)."]
       reason: [string, "Why it was lost or is waiting, such as Preempted or Insufficient cpu; else null."]
-      wait_s: [number, "Time without a node from submission to its end, or to the end of the run.", s]
+      wait_s: [number, "Time without a node from submission to its end, or to the end of the run; null if it was rejected.", s]
       nominal_s: [number, "Run time according to the trace; null: unknown, or until deleted.", s]
       restarts: [integer, "Pods created after the first.", pods]
       preemptions: [integer, "Pods that were preempted.", pods]

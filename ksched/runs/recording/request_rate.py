@@ -50,7 +50,7 @@ def controller_warnings(replicas: pa.Table, *, starts_recorded: bool) -> tuple[s
     if not len(replicas):
         return ()
     limit = ClientLimit()
-    waits = floats(replicas["wait_s"])
+    waits = np.nan_to_num(floats(replicas["wait_s"]))
     # A pod that waits for resources anyway loses nothing by being created later.
     added = np.maximum(_creation_delays(replicas, limit) - waits, 0).mean()
     if added < max(_NOTABLE_DELAY / SECOND, _NOTABLE_SHARE * waits.mean()):

@@ -13,9 +13,10 @@ from typing import NamedTuple
 import numpy as np
 
 from ksched.framework import JobPlan
-from ksched.framework.jobs.capacity import DeviceChoices, Devices
+from ksched.framework.jobs.capacity import DeviceChoices
 from ksched.framework.jobs.columns import Row, micros
 from ksched.framework.jobs.filling import fitting_jobs, waiting_jobs
+from ksched.framework.jobs.packing import Devices
 from ksched.framework.jobs.room import Kind, Room
 from ksched.framework.jobs.store import JobStore
 from ksched.tables.arrays import BoolArray, FloatArray

@@ -10,12 +10,10 @@ import numpy as np
 from ksched.framework import JobPlan
 from ksched.framework.jobs.capacity import (
     DeviceChoices,
-    OnDevices,
     Placement,
-    count_fitting,
     devices_by_node,
-    tightest_nodes,
 )
+from ksched.framework.jobs.packing import count_places, tightest_nodes
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray
 from ksched.units import SECOND
 
@@ -60,13 +58,8 @@ class Places:
 
     def counts(self, shape: int, free: Int64Array, nodes: IntArray | slice | None = slice(None)) -> Int64Array:
         """Count the pods of a shape that fit in each row of ``free``: amounts of these nodes, or of a pool for None."""
-        counts = count_fitting(free.T[: self._resources], self._capacity.requests[shape])
-        if nodes is not None:
-            counts = np.minimum(counts, self._capacity.most(shape)[nodes])
-        if self.uses_devices(shape):
-            milli, count = self._capacity.gpus[shape].tolist()
-            counts = np.minimum(counts, (np.maximum(free[:, self._resources :], 0) // milli).sum(1) // count)
-        return counts
+        counts = count_places(free.T, self._capacity.requests[shape], self._capacity.gpus[shape])
+        return counts if nodes is None else np.minimum(counts, self._capacity.most(shape)[nodes])
 
     def choose(self, row: int, free: Int64Array, preferred: Int64Array | None = None) -> Placement | None:
         """Find nodes and devices, as far as possible with the ``preferred`` number of pods on each node."""
@@ -74,7 +67,7 @@ class Places:
         counts = self.counts(shapes[0], free)
         preferred = counts if preferred is None else np.minimum(np.maximum(preferred, 0), counts)
         rows = self._choose_nodes(row, shapes, free, counts, preferred)
-        return self._on_devices(Placement(rows, shapes), free) if rows else None
+        return self._capacity.place_in(free.T, rows, shapes) if rows else None
 
     def _choose_nodes(
         self, row: int, shapes: list[int], free: Int64Array, counts: Int64Array, preferred: Int64Array
@@ -90,22 +83,13 @@ class Places:
             counts = np.full(len(counts), size)
             preferred = (preferred > 0) * size
         fit = self._plan.chosen_fit(row) or self._capacity.fit
-        resources = np.ascontiguousarray(free[:, : self._resources].T)
+        amounts = np.ascontiguousarray(free.T)
         for limits in (preferred, counts):
             for domain in self._plan.domains(row):
-                rows = fit(shapes, resources, limits if domain is None else limits * domain, True)
+                rows = fit(shapes, amounts, limits if domain is None else limits * domain)
                 if len(rows) == size:
                     return rows
         return []
-
-    def _on_devices(self, pods: Placement, free: Int64Array) -> Placement | None:
-        """Give pods the fullest devices that fit, if GPUs are shared; None if one finds too few."""
-        if not self._capacity.shares_gpus:
-            return pods
-        left = {node: free[node, self._resources :].tolist() for node in set(pods.rows)}
-        devices = [self._capacity.take_devices(shape, left[node]) for node, shape in zip(*pods, strict=True)]
-        is_complete = list(map(len, devices)) == self._capacity.gpus[pods.shapes, 1].tolist()
-        return OnDevices(pods.rows, pods.shapes, devices) if is_complete else None
 
     def amounts_of(self, pods: Placement, width: int) -> Int64Array:
         """Return what each pod holds, int64[pods, width]."""
@@ -128,8 +112,8 @@ class Places:
         if not self.uses_devices(shapes[0]):
             return self._start_within_limits(row, limits)
         slots = np.arange(len(limits)).repeat(limits).tolist()
-        pods = self._on_devices(Placement(slots, shapes[:1] * len(slots)), free)
-        return pods is not None and self.start(row, limits, devices_by_node(pods))
+        pods = self._capacity.place_in(free.T, slots, shapes[:1] * len(slots))
+        return self.start(row, limits, devices_by_node(pods))
 
     def start_on(self, row: int, pods: Placement) -> bool:
         """Start a job on these nodes and devices."""

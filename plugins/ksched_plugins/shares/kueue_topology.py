@@ -259,23 +259,32 @@ class TopologyAssignments:
     def find(self, workload: Workload, *, empty: bool = False) -> list[Seat] | None:
         """Return seats for a workload's unbound pods in its flavors, now or in an ``empty`` cluster; else None."""
         demand = self._demand(self._by_name[workload.name])
-        free = self._capacity.free(empty=True) if empty else self._free.copy()
-        vacated = empty or (self._present.shape == free.shape and free[0] > self._present[0])
+        free = self._capacity.free_with_devices(empty=True) if empty else self._free_with_devices()
         seats: list[Seat] = []
         for part in _parts(demand, workload.flavors):
-            if not (rows := self._place(part, demand, free, vacated)):
+            if not (rows := self._place(part, demand, free)):
                 return None
             names = [self._capacity.table.node_names[row] for row in rows]
-            self._capacity.add(free, self._capacity.placement(names, part.shapes[: len(rows)]), -1)
+            self._capacity.add(free, self._capacity.place_in(free, rows, part.shapes[: len(rows)]), -1)
             seats += map(Seat, names, part.shapes)
         return seats
 
-    def _place(self, part: _Part, demand: _Demand, free: Int64Array, vacated: BoolArray | bool) -> list[int]:
+    def _free_with_devices(self) -> Int64Array:
+        """Return the free capacity. Seats name no devices, so those of a node that victims leave count as free."""
+        capacity = self._capacity
+        if not capacity.shares_gpus:
+            return self._free.copy()
+        vacated = self._present.shape == self._free.shape and self._free[0] > self._present[0]
+        amounts = np.where(vacated, capacity.free_with_devices(empty=True), capacity.free_with_devices())
+        amounts[: len(self._free)] = self._free
+        return amounts
+
+    def _place(self, part: _Part, demand: _Demand, free: Int64Array) -> list[int]:
         capacity, least, limits = self._capacity, max(len(part.shapes) - demand.optional, 1), self._limits(part)
-        if not capacity.table.n or len(capacity.fit(part.shapes, free, limits, vacated, least)) < least:
+        if not capacity.table.n or len(capacity.fit(part.shapes, free, limits, least)) < least:
             return []
         near = [capacity.table.index.get(name, -1) for name in demand.near]
-        rows = part.choose(NodeRequest(capacity, least, near, part.shapes, free, limits, vacated))
+        rows = part.choose(NodeRequest(capacity, least, near, part.shapes, free, limits))
         return rows if len(rows) >= least else []
 
     def _limits(self, part: _Part) -> Int64Array:
@@ -348,12 +357,13 @@ class TopologyAssignments:
 
     def _misfit(self, part: _Part, demand: _Demand) -> str | None:
         capacity, limits = self._capacity, self._limits(part)
-        empty, shapes = capacity.free(empty=True), part.shapes[: max(len(part.shapes) - demand.optional, 1)]
-        if self._place(part, demand, empty, True):
+        empty = capacity.free_with_devices(empty=True)
+        shapes = part.shapes[: max(len(part.shapes) - demand.optional, 1)]
+        if self._place(part, demand, empty):
             return None
-        if len(capacity.fit(shapes, empty, limits, True)) < len(shapes):
+        if len(capacity.fit(shapes, empty, limits)) < len(shapes):
             return f"even in an empty cluster, {capacity.shortage(shapes, empty, limits, part.labels)}"
-        if self._place(part._replace(choose=self._implied), demand._replace(near=()), empty, True):
+        if self._place(part._replace(choose=self._implied), demand._replace(near=()), empty):
             return self._with_exclusions("no topology domain could hold all its pods, even if it were empty", part)
         return self._with_exclusions("too few of its nodes have the labels of all levels of the Topology", part)
 

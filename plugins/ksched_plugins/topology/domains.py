@@ -64,6 +64,10 @@ class Hierarchy:
         ends = zip(parents.searchsorted(domains), parents.searchsorted(domains, "right"), strict=True)
         return [child for first, last in ends for child in range(first, last)]
 
+    def domains(self, level: int) -> list[BoolArray]:
+        """Return the nodes of each domain of a level."""
+        return [self.of_node[level] == domain for domain in range(len(self.parents[level]))]
+
     def around(self, level: int, rows: Sequence[int] | IntArray) -> BoolArray:
         """Return the nodes that share a domain of ``level`` with one of ``rows``; all of the hierarchy for -1."""
         domains = self.of_node[max(level, 0)]

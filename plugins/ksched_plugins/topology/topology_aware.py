@@ -16,7 +16,7 @@ from ksched.objects import Node
 from ksched.objects.kueue_labels import POD_SET
 from ksched.objects.node_labels import topology_label
 from ksched.tables import NodeView, PodView
-from ksched.tables.arrays import Int64Array
+from ksched.tables.arrays import BoolArray, Int64Array
 from ksched_plugins.plugin_args import PluginArgs
 from ksched_plugins.topology.constraints import (
     KEYS,
@@ -31,6 +31,7 @@ from ksched_plugins.topology.domains import Assignment, Constraint, Hierarchy, M
 
 _Asked = tuple[tuple[str, str], ...]
 """A job's topology annotations."""
+_TOO_SMALL = "no {} could hold all its pods, even if it were empty"
 
 
 class LevelArgs(PluginArgs):
@@ -150,8 +151,10 @@ class TopologyAware:
             constraint = self._parse(asked)
         except ValueError as error:
             return str(error)
-        if is_part or any(pod.requests != pods[0].requests for pod in pods):
+        if is_part:
             return None
+        if any(pod.requests != pods[0].requests for pod in pods):
+            return self._problem_of_unequal(plan, plan.capacity.shapes_of(list(pods)), least, constraint)
         room = plan.room(row, empty=True)
         empty = Assignment(self._hierarchy, room, constraint)
         if len(pods) // empty.unit * empty.unit < least:
@@ -165,7 +168,16 @@ class TopologyAware:
         if excluded and np.count_nonzero(plan.capacity.eligible(shape)) == unlabelled:
             return f"no node is usable: {excluded}"
         level = self.topology_levels[constraint.level] if constraint.kind == "required" else "set of domains"
-        return f"no {level} could hold all its pods, even if it were empty" + (f"; {excluded}" if excluded else "")
+        return _TOO_SMALL.format(level) + (f"; {excluded}" if excluded else "")
+
+    def _problem_of_unequal(self, plan: JobPlan, shapes: list[int], least: int, constraint: Constraint) -> str | None:
+        if constraint.kind != "required":
+            return None
+        empty = plan.capacity.free_with_devices(empty=True)
+        domains = self._hierarchy.domains(constraint.level)
+        if all(plan.capacity.pack(shapes, least, empty, domain * least).is_impossible for domain in domains):
+            return _TOO_SMALL.format(self.topology_levels[constraint.level])
+        return None
 
     def _asked(self, pods: Sequence[PodView], size: int) -> _Asked | None:
         """Return a job's annotations, or what stands for them; None for a single pod without any."""
@@ -191,31 +203,53 @@ class TopologyAware:
             return lambda request: []
         return self._choosers.setdefault(constraint, partial(self._choose, constraint))
 
+    def required_domains(self, pods: Sequence[PodView], nodes: NodeView) -> list[BoolArray] | None:
+        """Return the domains of the level that a job requires, if any. ``pods`` are as for :meth:`node_chooser`."""
+        asked = self._asked(pods, len(pods) - 1)
+        try:
+            constraint = None if asked is None else self._parse(asked)
+        except ValueError:
+            return None
+        if constraint is None or constraint.kind != "required":
+            return None
+        self._follow(nodes)
+        return self._hierarchy.domains(constraint.level)
+
     def _choose(self, constraint: Constraint, request: NodeRequest) -> list[int]:
         """Choose nodes, near the job's running pods if it has any."""
         self._follow(request.nodes)
-        hierarchy, placed, room = self._hierarchy, request.placed, request.room
+        hierarchy, placed = self._hierarchy, request.placed
+        short = None
         if not placed:
-            return self._choose_within(constraint, request, room)
+            return self._choose_within(constraint, request, hierarchy.around(-1, []))
         if constraint.slices and request.size % constraint.slices[0][1]:
             short = incomplete_slices(hierarchy, dict(constraint.slices), placed)
-            constraint, room = constraint._replace(slices=()), room if short is None else room * short
+            constraint = constraint._replace(slices=())
         highest = constraint.level if constraint.kind == "required" else -1
         for level in range(constraint.level, highest - 1, -1):
-            if rows := self._choose_within(constraint, request, room * hierarchy.around(level, placed)):
+            near = hierarchy.around(level, placed)
+            if rows := self._choose_within(constraint, request, near if short is None else near & short):
                 return rows
         return []
 
-    def _choose_within(self, constraint: Constraint, request: NodeRequest, room: Int64Array) -> list[int]:
+    def _choose_within(self, constraint: Constraint, request: NodeRequest, among: BoolArray) -> list[int]:
+        """Choose some of these nodes. Unequal pods take any domain for their quorum, if they fit none compactly."""
+        rows = self._choose_compact(constraint, request, request.room * among)
+        if rows or request.alike == request.size or constraint.slices:  # a slice cannot start in part
+            return rows
+        domains = self._hierarchy.domains(constraint.level) if constraint.kind == "required" else [among]
+        rows = max((request.fit((domain & among) * request.size) for domain in domains), key=len, default=[])
+        return rows if len(rows) >= request.least else []
+
+    def _choose_compact(self, constraint: Constraint, request: NodeRequest, room: Int64Array) -> list[int]:
         """Place the most common kind of pod, and any others in the smallest domains around those that hold them all."""
         hierarchy, others = self._hierarchy, request.size - request.alike
         mode = self._args.unconstrained_mode if constraint.kind == "unconstrained" else self._args.mode
-        in_part: list[int] = []
         while True:
             assignment = Assignment(hierarchy, room, constraint)
             count = min(request.alike - request.alike % assignment.unit, assignment.capacity)
             if count < max(request.least - others, 1):
-                return in_part if len(in_part) >= request.least else []
+                return []
             by_node = assignment.place(count, mode)
             if not others:
                 return request.fit(by_node)
@@ -224,6 +258,4 @@ class TopologyAware:
             for level in range(hierarchy.lowest + 1, highest - 1, -1):
                 if len(rows := request.fit(hierarchy.around(level, chosen) * request.size)) >= count + others:
                     return rows
-                if assignment.unit == 1:  # a slice cannot start in part
-                    in_part = max(in_part, rows, key=len)
             room = room * ~hierarchy.around(highest, chosen)

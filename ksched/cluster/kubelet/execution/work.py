@@ -461,10 +461,21 @@ class Work:
             return
         slowest = min((run.own for run in members.values() if run.own is not None), default=None)
         factor = self._job_speed(gang) if self._job_models else 1
+        begins = max(run.since for run in members.values())
         for run in members.values():
+            if self._lockstep and begins > max(run.since, self._kernel.now):
+                self._wait_until(run, begins)
             pace = slowest if self._lockstep else run.own
             if pace is not None:
                 self._run_at(run, round(pace * factor))
+
+    def _wait_until(self, run: _Run, time_ns: int) -> None:
+        """Stop a pod's clock until another member of its gang begins to work."""
+        self._end_period(run)
+        run.added += time_ns - run.since
+        run.since = time_ns
+        run.period = (time_ns, run.clock)
+        run.pace = None  # so that its exit is scheduled anew
 
     def _job_speed(self, gang: tuple[str, str]) -> float:
         if gang not in self._job_speeds:

@@ -189,6 +189,8 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
                 self._trigger.wake_at(plan.wake_ns)
 
         if not changes:
+            if planner.has_domains and (plan.refused or plan.blocked is not None) and self._ended == len(self._nodes):
+                leave_table_loop("a job fits no topology domain of the idle cluster")
             return due
         if not plan.knows_nodes or self._needs_cycles(plan):
             return max(self._admit(plan, now), due)

@@ -7,7 +7,8 @@ from random import Random
 import numpy as np
 import pytest
 
-from ksched.framework.jobs.capacity import CapacityModel, Placement, tightest_nodes
+from ksched.framework.jobs.capacity import CapacityModel, Placement
+from ksched.framework.jobs.packing import tightest_nodes
 from ksched.framework.jobs.room import Room
 from ksched.framework.jobs.search import NodeSearch
 from ksched.tables.factories import make_node
@@ -32,7 +33,7 @@ def random_pod(name, rng, *, shares_gpus):
 def place(capacity, new, rng):
     """Put a pod on a node where it fits, and return the node's row."""
     shape = capacity.shape_of(new)
-    if not (rows := capacity.room(shape, capacity.free()).nonzero()[0].tolist()):
+    if not (rows := capacity.room(shape, capacity.free_with_devices()).nonzero()[0].tolist()):
         return None
     capacity.table.add_pod(new, capacity.table.node_names[row := rng.choice(rows)])
     return row
@@ -52,13 +53,13 @@ def test_kept_counts_follow_pods_and_nodes(seed, shares_gpus):
         elif place(capacity, new := random_pod(f"p{step}", rng, shares_gpus=shares_gpus), rng) is not None:
             placed.append(new.uid)
         room.reset(100)
-        free, shapes = capacity.free(), rng.choices(range(len(capacity.examples)), k=5)
+        free, shapes = capacity.free_with_devices(), rng.choices(range(len(capacity.examples)), k=5)
         for _ in range(3):  # the changes of a plan
-            # These changes name no devices, so the table's devices still count, also on vacated nodes.
+            # These changes name no devices, so the table's devices still count.
             expected = [capacity.room(shape, free).sum() for shape in shapes]
             assert room.totals(np.array(shapes)).tolist() == expected
             assert room.fit(shapes[:1] * 3, 1) == capacity.fit(shapes[:1] * 3, free)
-            assert room.free().tolist() == free.tolist()
+            assert room.free_with_devices().tolist() == free.tolist()
             pods, sign = Placement(rng.choices(range(table.n), k=2), shapes[:2]), rng.choice([1, -1])
             room.add(pods, sign)
             capacity.add(free, pods, sign)
@@ -96,7 +97,9 @@ def search_by_removing(search, limits, uids_by_victim):
             for victim in victims:
                 for uid in uids_by_victim[victim]:
                     capacity.table.remove_pod(uid)
-            return tightest_nodes(capacity.room(search.shapes[0], capacity.free()), limits, len(search.shapes))
+            return tightest_nodes(
+                capacity.room(search.shapes[0], capacity.free_with_devices()), limits, len(search.shapes)
+            )
 
     if len(fit_without(range(len(uids_by_victim)))) < search.least:
         return [], []

@@ -6,7 +6,8 @@ from itertools import product
 import numpy as np
 import pytest
 
-from ksched.framework.jobs.packing import pack
+from ksched.framework.jobs import packing, packing_programme
+from ksched.framework.jobs.packing import GangPods, pack
 from tests.unit.experiments.small import GIB, S, columns, make_trace, run_one
 
 TIMED = {"mode": "timestamp"}
@@ -22,11 +23,15 @@ def most_that_fit(pods, nodes, admitted=None, limits=None):
     return int(is_on[fits].sum(axis=(1, 2)).max())
 
 
-def pack_on(requests, pods, least, nodes, admitted=True, limits=None):
+def pack_on(requests, pods, least, nodes, admitted=True, limits=None, gpus=None):
+    """Return the pods of each shape on each node, or whether it is proven that they do not fit."""
     requests = np.array(requests)
-    nodes = np.array(nodes)
-    room = (nodes // requests[:, None]).min(axis=2) * admitted
-    return pack(requests, np.array(pods), least, nodes.T, room, np.full(len(nodes), 99) if limits is None else limits)
+    most = np.full((len(pods), len(nodes)), 99) * admitted
+    gang = GangPods(requests, np.array(gpus or [[0, 0]] * len(pods)), np.array(pods), most)
+    places, is_impossible = pack(gang, least, np.array(nodes).T, np.full(len(nodes), 99) if limits is None else limits)
+    if places is None:
+        return is_impossible
+    return np.array([np.bincount([node for node, _ in own], minlength=len(nodes)) for own in places])
 
 
 @pytest.mark.parametrize("seed", range(40))
@@ -39,25 +44,43 @@ def test_pack_agrees_with_trying_every_arrangement(seed):
     limits = rng.integers(1, 5, 3)
     most = most_that_fit(requests.repeat(pods, axis=0), nodes, admitted.repeat(pods, axis=0), limits)
 
-    counts = pack_on(requests, pods, most, nodes, admitted, limits).counts
+    counts = pack_on(requests, pods, most, nodes, admitted, limits)
     assert counts.sum() == most and (counts.sum(axis=1) <= pods).all() and (counts.sum(axis=0) <= limits).all()
     assert (counts.T @ requests <= nodes).all() and not counts[~admitted].any()
-    assert pack_on(requests, pods, most + 1, nodes, admitted, limits) == (None, True)
+    assert pack_on(requests, pods, most + 1, nodes, admitted, limits) is True
 
 
 def test_a_byte_too_many_does_not_fit():
     nodes = [[1, 1], [2, 1000 * GIB], [1, 1]]
-    assert pack_on([[1, 400 * GIB], [1, 600 * GIB], [1, 1]], [1, 1, 1], 3, nodes).counts is not None
+    assert pack_on([[1, 400 * GIB], [1, 600 * GIB], [1, 1]], [1, 1, 1], 3, nodes).sum() == 3
     nodes.append([1, 300 * GIB])
-    assert pack_on([[1, 400 * GIB], [1, 600 * GIB + 1], [1, 2]], [1, 1, 1], 3, nodes).counts is None
+    assert isinstance(pack_on([[1, 400 * GIB], [1, 600 * GIB + 1], [1, 2]], [1, 1, 1], 3, nodes), bool)
 
 
-def test_beyond_the_limit_of_shapes_only_single_resources_prove_anything():
-    requests = [[size] for size in range(11, 20)]
-    assert pack_on(requests[:8], [1] * 8, 8, [[20]] * 9).counts.sum() == 8
-    assert pack_on(requests, [1] * 9, 9, [[20]] * 9) == (None, False)
-    assert pack_on(requests, [1] * 9, 9, [[20]] * 8) == (None, True)  # no two share a node
-    assert pack_on(requests, [1] * 9, 9, [[134]]) == (None, True)
+@pytest.fixture
+def weak_solver(monkeypatch):
+    monkeypatch.setattr(packing_programme, "_MAX_VARIABLES", 0)
+    packing._solve_cached.cache_clear()
+    yield
+    packing._solve_cached.cache_clear()
+
+
+def test_beyond_the_solvers_limit_only_single_resources_prove_anything(weak_solver):
+    assert pack_on([[5], [4], [3]], [2, 2, 6], 10, [[12]] * 3) is False  # they fit, but not largest first
+    assert pack_on([[size] for size in range(11, 20)], [1] * 9, 9, [[20]] * 8) is True  # no two share a node
+    assert pack_on([[1]] * 3, [1] * 3, 3, [[9, 1000, 1000]], gpus=[[600, 1], [700, 1], [800, 1]]) is True
+
+
+def test_shares_and_whole_gpus_get_devices_that_hold_them():
+    gpus = np.array([[300, 1], [400, 1], [350, 1], [1000, 2]])
+    gang = GangPods(np.ones((4, 1), dtype=np.int64), gpus, np.array([3, 1, 2, 1]), np.full((4, 1), 9))
+    places, _ = pack(gang, 7, np.array([[9, 1000, 1000, 1000, 1000]]).T, np.array([9]))
+    used = np.zeros(4)
+    for (milli, count), own in zip(gpus, places, strict=True):
+        for _, devices in own:
+            assert len(set(devices)) == count
+            used[list(devices)] += milli
+    assert used.tolist() == [1000] * 4
 
 
 def replay(folder, pods, nodes, quorum, **keys):

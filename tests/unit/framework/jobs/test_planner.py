@@ -345,11 +345,11 @@ def test_the_devices_of_victims_have_to_hold_the_pod(milli, starts):
     assert bench.plan().start(3, victims=[2]) == starts
 
 
-def test_the_devices_of_nodes_without_victims_limit_unequal_pods():
+def test_a_victim_frees_only_its_own_device_for_unequal_pods():
     bench = Bench(nodes(8, gpus=2))
     bench.submit(*(pod(name, on="n0", gpu_milli=600) for name in "ab"), *gang("c", 1, 2, least=1, gpu_milli=600))
     plan = bench.plan()
-    assert (plan.start(2, victims=[0]), plan.sizes.tolist()) == (True, [0, 1, 2])
+    assert (plan.start(2, victims=[0]), plan.sizes.tolist()) == (True, [0, 1, 1])
 
 
 def test_a_migration_that_fails_leaves_the_devices_as_they_were():
@@ -399,7 +399,7 @@ def test_a_topology_policy_sees_the_running_pods_and_the_limits_of_a_job_that_gr
     assert (plan.start(0, 3, among=[2, 2, 1]), sorted(plan.nodes(0).tolist())) == (True, [0, 1, 2])
     assert (requests[0].size, requests[0].least, requests[0].placed) == (2, 2, [0])
     assert (requests[0].room.tolist(), plan.changes[0].limits.tolist()) == ([1, 2, 1], [1, 1, 1])
-    plan.chosen_fit(0)(job.shapes[:1], plan.free, np.array([-1, 1, 5]), False)
+    plan.chosen_fit(0)(job.shapes[:1], plan.free, np.array([-1, 1, 5]))
     assert (requests[-1].least, sorted(requests[-1].placed), requests[-1].room.tolist()) == (1, [0, 1, 2], [0, 1, 2])
 
 

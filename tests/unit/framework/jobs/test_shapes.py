@@ -3,7 +3,8 @@
 import numpy as np
 import pytest
 
-from ksched.framework.jobs.capacity import MANY, CapacityModel, Placement, count_on_devices, tightest_nodes
+from ksched.framework.jobs.capacity import MANY, CapacityModel, Placement, count_on_devices
+from ksched.framework.jobs.packing import tightest_nodes
 from ksched.framework.jobs.room import Room
 from ksched.tables import NodeView
 from ksched.testing import make_node

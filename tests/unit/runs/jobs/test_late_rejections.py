@@ -1,0 +1,71 @@
+"""A job that can no longer run leaves the queue, and the wait before the end of a stalled run counts nowhere."""
+
+import pandas as pd
+import pytest
+
+import ksched
+from tests.unit.framework.jobs.test_packing import weak_solver  # noqa: F401
+
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
+NODES = [{"name": "small", "cpu": 4}, {"name": "large", "cpu": 8, "leave_s": 100}]
+
+
+def replay(policy, jobs, nodes, **keys):
+    return ksched.evaluate({"p": policy}, pd.DataFrame(jobs), nodes=pd.DataFrame(nodes), jobs=1, progress=False, **keys)
+
+
+def jobs_of(result):
+    return result.table("jobs").set_index("job")
+
+
+def job(name, submit, cpu, run=10, **columns):
+    return {"job": name, "submit_s": submit, "run_s": run, "cpu": cpu, **columns}
+
+
+@pytest.mark.parametrize("policy", ["fcfs", "default"])
+@pytest.mark.parametrize("keys", [{}, {"cluster": {"full_model": True}}, {"replay": {"expand": "pods"}}], ids=str)
+def test_a_job_is_rejected_once_its_only_node_has_left(policy, keys):
+    jobs = [job("long", 0, 1, 900), job("wide", 200, 8), job("next", 200, 1), job("child", 200, 1, after="wide")]
+    jobs[0]["node_selector"] = "kubernetes.io/hostname=small"
+    table = jobs_of(replay(policy, jobs, NODES, **keys))
+    assert table.loc["wide", ["state", "reason"]].tolist() == ["never_started", "Rejected: Insufficient cpu"]
+    assert pd.isna(table.wait_s["wide"]) and table.wait_s["next"] == 0
+    assert table.state["child"] == "never_started"
+
+
+def test_a_job_that_waits_when_its_only_node_leaves_keeps_its_wait():
+    jobs = [job("first", 0, 8, 500), job("second", 20, 8), job("next", 30, 1)]
+    table = jobs_of(replay("fcfs", jobs, NODES))
+    assert table.state.tolist() == ["killed", "never_started", "completed"]
+    assert table.reason["second"] == "Given up: Insufficient cpu"
+    assert (table.wait_s["second"], table.wait_s["next"]) == (80, 70)
+
+
+def test_a_job_waits_for_a_node_that_joins_later():
+    nodes = [*NODES, {"name": "later", "cpu": 8, "join_s": 300}]
+    assert jobs_of(replay("fcfs", [job("first", 0, 1), job("wide", 200, 8)], nodes)).wait_s["wide"] == 100
+
+
+def test_a_gang_whose_search_gives_up_leaves_the_idle_cluster_to_others(weak_solver):  # noqa: F811
+    gang = [job("gang", 5, cpu, task=task, gang_min=10) for task, cpu in enumerate([5, 5, 4, 4, 3, 3, 3, 3, 3, 3])]
+    others = [job(name, submit, 1, 50, task=0, gang_min=1) for name, submit in (("a", 0), ("b", 10), ("c", 9000))]
+    table = jobs_of(replay("fcfs", gang + others, [{"name": name, "cpu": 12} for name in "xyz"]))
+    assert table.reason["gang"] == "Given up: in the idle cluster, the search for a place for all its pods gave up"
+    assert table.wait_s[["gang", "b", "c"]].tolist() == [45, 40, 0]
+
+
+@pytest.mark.parametrize("keys", [{}, {"cluster": {"full_model": True}}, {"usage": {"cpu": {"share": 0.5}}}], ids=str)
+def test_a_stalled_run_ends_with_its_last_event(keys):
+    nodes = [{"name": "n", "cpu": 4, "idle_watts": 400, "max_watts": 400}]
+    result = replay("default", [job("a", 0, 4, 100), job("wide", 30, 8)], nodes, replay={"unfit_jobs": "wait"}, **keys)
+    assert result.summary(["energy"]).iloc[0, 0] * 3.6e6 == pytest.approx(40_000, rel=0.011)
+    assert jobs_of(result).wait_s["wide"] == pytest.approx(70, abs=1)
+    assert result.table("samples")["t_us"].is_monotonic_increasing
+
+
+def test_in_lockstep_a_member_that_waits_for_data_holds_the_others_back():
+    jobs = [job("prep", 0, 4, pods=1, gang_min=1), job("train", 0, 4, 100, pods=2, gang_min=2)]
+    edges = pd.DataFrame([{"from": "prep", "to": "train", "transfer_s": 50}])
+    nodes = [{"name": name, "cpu": 4} for name in "ab"]
+    pods = replay("FirstFit", jobs, nodes, edges=edges, run_time={"gangs": "lockstep"}).table("pods")
+    assert pods[pods.job == "train"].t_end_us.tolist() == [160e6, 160e6]
