@@ -204,7 +204,7 @@ class RunningPods(PodColumns):
             return Pace() if node is None else pace_on(pod, table.nodes[table.index[node]])
 
         added_s = self.column("added on node", lambda pod: pace(pod).added_s, np.float64, is_fixed=True)
-        if model is not None and model.reads_signals:
+        if model is not None and model.changes_with_time:
             speeds = np.array([pace(pod).speed for pod in self.pods])
             work_s = work_s - list(map(model.done_s, self.pods))
             passed_s = np.minimum(self.ran_s, added_s)

@@ -31,14 +31,18 @@ class RunTimes(Protocol):
     depends_only_on_node: bool
     """Whether every pod has the annotated speed of its node."""
 
-    reads_signals: bool
-    """Whether speeds may change with time."""
+    changes_with_time: bool
+    """Whether the speeds of running pods may change."""
+
+    @property
+    def version(self) -> object:
+        """The answers hold while this is equal and the nodes are unchanged."""
 
     def done_s(self, pod: PodView) -> float:
         """Return the work that a pod has done, in seconds at speed 1."""
 
     def pace(self, pod: PodView, node: Node) -> Pace:
-        """Answer for a single node."""
+        """Answer for the node that a pod has."""
 
     def speeds(self, pod: PodView, table: NodeTable) -> FloatArray:
         """Return its speed on each node, float64[n]; 0 where it cannot run."""

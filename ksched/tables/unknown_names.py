@@ -10,7 +10,6 @@ from __future__ import annotations
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import contextmanager
 from pathlib import Path
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple, Self
@@ -118,6 +117,8 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
         """What else plugins were given: "deadlines", "watts", "run times by node", "signal NAME" or "forecast"."""
         self.read_by_user: set[tuple[Kind, str]] = set()
         """The names that the user's own policy has read, rather than a built-in plugin or a run-time model."""
+        self.of_models: tuple[Any, Any, Any, Any] = set(), defaultdict(set), set(), set()
+        """What stands in for those four while a model reads."""
         self.node_copies: dict[str, tuple[Node, Node]] = {}
         """By name, a node and its copy that notes missing keys."""
         self.watches_values = False
@@ -311,22 +312,19 @@ def note_column(subject: str, name: str) -> None:
         _noted.columns_read[subject].add(name)
 
 
-@contextmanager
-def reading_for_the_model() -> Iterator[None]:
-    """Keep what a model or the framework reads within the context from counting as a policy's knowledge."""
-    noted = _noted
-    if noted is None:
-        yield
-        return
-    of_policy = noted.run_times_read, noted.columns_read, noted.inputs_read, noted.read_by_user
-    noted.read_by_user = set()
-    noted.run_times_read = set()
-    noted.inputs_read = set()
-    noted.columns_read = defaultdict(set)
-    try:
-        yield
-    finally:
-        noted.run_times_read, noted.columns_read, noted.inputs_read, noted.read_by_user = of_policy
+class ReadingForTheModel:
+    """Keeps what a model or the framework reads within the context from counting as a policy's knowledge."""
+
+    __slots__ = ("_of_policy",)
+
+    def __enter__(self) -> None:
+        if (noted := _noted) is not None:
+            self._of_policy = noted.run_times_read, noted.columns_read, noted.inputs_read, noted.read_by_user
+            noted.run_times_read, noted.columns_read, noted.inputs_read, noted.read_by_user = noted.of_models
+
+    def __exit__(self, *_: object) -> None:
+        if (noted := _noted) is not None:
+            noted.run_times_read, noted.columns_read, noted.inputs_read, noted.read_by_user = self._of_policy
 
 
 def note_preference(key: str, value: str) -> None:

@@ -896,10 +896,40 @@ def run_time_matrix(s, rng):
     s.speeds = (s.speeds[0] * 0.5, s.speeds[1] * 1.25)
 
 
-@feature(0.3, needs="node_speeds")
+@feature(0.3, needs="node_speeds", group="own_model")
 def added_seconds(s, rng):
     s.files["transfer.py"] = "class Transfer:\n    def added_seconds(self, pod, node):\n        return 3\n"
     s.configure(run_time={"model": "transfer.py:Transfer"})
+    s.speeds = (0, s.speeds[1])
+
+
+_SHARED_LINK = """
+class Link:
+    def __init__(self):
+        self.flows, self.warm = set(), set()
+
+    def added_seconds(self, pod, node):
+        return 0 if node.name in self.warm else 3
+
+    def speed(self, pod, node, neighbours):
+        return 1 if len(self.flows) < 3 else 0.5
+
+    def pod_started(self, pod, node):
+        assert pod.uid not in self.flows
+        self.flows.add(pod.uid)
+        self.warm.add(node.name)
+        return len(self.flows) == 3
+
+    def pod_ended(self, pod, node):
+        self.flows.remove(pod.uid)
+        return len(self.flows) == 2
+"""
+
+
+@feature(0.1, group="own_model")
+def model_with_state(s, rng):
+    s.files["transfer.py"] = _SHARED_LINK
+    s.configure(run_time={"model": "transfer.py:Link"})
     s.speeds = (0, s.speeds[1])
 
 

@@ -13,11 +13,21 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
-from ksched.cluster.kubelet.execution.work import Machine, Ran, RunningPod, RunTimeModel, Work, checked_speed
+from ksched.cluster.kubelet.execution.run_time_model import (
+    HOOKS,
+    QUESTIONS,
+    Machine,
+    RunningPod,
+    RunTimeModel,
+    checked_speed,
+    has_hooks,
+)
+from ksched.cluster.kubelet.execution.work import Ran, Work
 from ksched.common.files import file_sha256
 from ksched.common.nouns import did_you_mean
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
+from ksched.features.run_time.expected import ExpectedRunTimes
 from ksched.features.run_time.models import (
     GPU_MODEL,
     NODE,
@@ -29,7 +39,7 @@ from ksched.features.run_time.models import (
     Span,
     with_curves,
 )
-from ksched.features.run_time.node_speeds import ExpectedRunTimes, TraceSpeeds
+from ksched.features.run_time.node_speeds import TraceSpeeds
 from ksched.features.run_time.options import RunTimeOptions
 from ksched.features.run_time.repeated_speeds import RepeatedSpeeds, repeats_node_table
 from ksched.framework.configure.own_models import OwnModel, model_hash
@@ -48,8 +58,6 @@ from ksched.tables.run_times import showing_run_times
 from ksched.tables.unknown_names import UnknownNames
 from ksched.traces.replaying.dependencies import has_transfers
 from ksched.traces.speeds import has_derived_speeds, has_speeds, speed_signal
-
-_METHODS = {"speed": "pod, node, neighbours", "job_speed": "pods, nodes", "added_seconds": "pod, node"}
 
 
 class RunTimeFeature(Feature[RunTimeOptions]):
@@ -122,14 +130,14 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         where = self.setup.where((self.key,))
         if self.options.scaling and not self.setup.is_timed:
             raise InputError("scaling applies only to a trace in mode timestamp", where=where, hint="remove it")
-        predictor = None if self.options.model is None else _predictor(self.options, where)
         models = _models(self.options, where)
+        own = next((model for model in models if isinstance(model, OwnModel)), None)
         self._of_trace = TraceSpeeds(self.setup.trace()) if self._has_speeds else None
         if self._of_trace is not None:
             models = [model for model in models if not repeats_node_table(model, self.setup)]
         by_node: list[Any] = [model for model in models if isinstance(model, Factors | MeasuredPairs)]
-        if hasattr(predictor, "speed") or hasattr(predictor, "added_seconds"):
-            by_node.append(predictor)
+        if hasattr(own, "speed") or hasattr(own, "added_seconds"):
+            by_node.append(own if has_hooks(own) else _separate_copy(self.options, where))
         lockstep = self.options.gangs != "each"
         full_speed = None
         if self._of_trace is not None:
@@ -144,15 +152,16 @@ class RunTimeFeature(Feature[RunTimeOptions]):
             lockstep=lockstep,
             job_models=of_jobs,
             shares_cpu=self.options.overload,
-            delaying=next((model for model in models if hasattr(model, "added_seconds")), None),
+            own=own,
             full_speed=full_speed,
         )
         cluster.processes.work = self._work
+        self._work.on_changed_model.append(partial(_follow_speeds, cluster))
         self._expected = None
         if by_node or self._of_trace:
-            self._expected = ExpectedRunTimes(self._of_trace, by_node, has_lockstep=lockstep, done_ns=self._work.done)
+            self._expected = ExpectedRunTimes(self._of_trace, by_node, self._work, has_lockstep=lockstep)
         self._repeated = None
-        if self._of_trace is not None and self._of_trace.matrix is None and (self.options.factors or predictor):
+        if self._of_trace is not None and self._of_trace.matrix is None and (self.options.factors or own):
             self._repeated = RepeatedSpeeds(self._work, find_node)
 
     def transform(self, source: Source) -> Source:
@@ -191,6 +200,8 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         return ""
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
+        if self._expected is not None:
+            self._expected.finish()
         tables = {"run_times": self._log.to_arrow()}
         if self._has_speeds:
             tables["fastest"] = fastest_table(self.setup.trace())
@@ -224,10 +235,21 @@ def _check_every_node_has_a_speed(setup: Setup) -> None:
             raise InputError(text, where=trace.where, hint="let the autoscaler copy nodes of the node table")
 
 
-def _predictor(options: RunTimeOptions, where: str) -> OwnModel:
-    """Build the user's model for predictions. It shares no instance, class, module or argument with that of the run."""
+def _separate_copy(options: RunTimeOptions, where: str) -> OwnModel:
+    """Build the user's model once more, so that no question of a scheduler can change the one that the run follows.
+
+    It shares no instance, class, module or argument with that.
+    """
     with own_copy():
         return _own(options.model_copy(deep=True), where)
+
+
+def _follow_speeds(cluster: Cluster) -> None:
+    """Let the estimates of running jobs go on at their new speeds."""
+    for scheduler in cluster.schedulers:
+        if scheduler.jobs is not None:
+            scheduler.jobs.planner.store.follow_speeds()
+            scheduler.jobs.planner.store.sync(cluster.kernel.now)
 
 
 class Product:
@@ -237,16 +259,15 @@ class Product:
         self._models = models
 
     def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
-        context = f"for pod {pod.key} on {node.name}"
-        return prod(checked_speed(model, "speed", context, pod, node, neighbours) for model in self._models)
+        return prod(checked_speed(model, pod, node, neighbours) for model in self._models)
 
 
-def run_time_model(options: RunTimeOptions, where: str = "run_time") -> RunTimeModel:
+def run_time_model(options: RunTimeOptions, where: str = "run_time") -> RunTimeModel | Product:
     """Build the model. Raise InputError for a file or class that cannot be used."""
     return _of_pods(_models(options, where))
 
 
-def _of_pods(models: Sequence[Any]) -> RunTimeModel:
+def _of_pods(models: Sequence[Any]) -> RunTimeModel | Product:
     found: list[RunTimeModel] = [model for model in models if hasattr(model, "speed")]
     return found[0] if len(found) == 1 else Product(found)
 
@@ -275,7 +296,7 @@ def _models(options: RunTimeOptions, where: str) -> list[Any]:
 
 def _own(options: RunTimeOptions, where: str) -> OwnModel:
     assert options.model is not None
-    return OwnModel(options.model, options.args, _METHODS, where)
+    return OwnModel(options.model, options.args, QUESTIONS, where, HOOKS)
 
 
 _KINDS = {

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from ksched.cluster.kubelet.execution.cpu_shares import share_cpu_now
-from ksched.cluster.kubelet.execution.work import Machine, RunningPod, cpu_demand
+from ksched.cluster.kubelet.execution.run_time_model import Machine, RunningPod, cpu_demand
 from ksched.common.documents import read_document
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError

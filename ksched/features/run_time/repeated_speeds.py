@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from math import isclose
 
-from ksched.cluster.kubelet.execution.work import Machine, Ran, Work
+from ksched.cluster.kubelet.execution.run_time_model import Machine
+from ksched.cluster.kubelet.execution.work import Ran, Work
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.features.run_time.models import Factors
 from ksched.objects import Node

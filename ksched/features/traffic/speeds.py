@@ -10,7 +10,8 @@ from typing import NamedTuple
 import numpy as np
 import pyarrow as pa
 
-from ksched.cluster.kubelet.execution.work import RunningPod, Work
+from ksched.cluster.kubelet.execution.run_time_model import RunningPod
+from ksched.cluster.kubelet.execution.work import Work
 from ksched.objects import Node, Pod
 from ksched.sim.kernel import Kernel
 from ksched.tables import PodView

@@ -1,4 +1,4 @@
-"""Copy the user's modules and instances within one process, and tell whether a copy's variables have changed."""
+"""Copy the user's modules and instances within one process."""
 
 from __future__ import annotations
 
@@ -6,9 +6,7 @@ import enum
 import io
 import pickle
 import sys
-import zlib
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
@@ -197,48 +195,3 @@ def copy_model(model: object, replacements: list[tuple[Any, Any]]) -> object:
 class _ModelPickler(_InstancePickler):
     def is_constant(self, obj: object) -> bool:
         return (isinstance(obj, FunctionType) and "<" in obj.__qualname__) or super().is_constant(obj)
-
-
-class _Checksum(pickle.Pickler):
-    """Sums up the data that a value holds, without its code."""
-
-    def __init__(self, models: set[int]) -> None:
-        self.value = 0
-        self._models = models
-        super().__init__(self, protocol=5)
-
-    def write(self, data: Any) -> None:
-        self.value = zlib.crc32(data.raw() if isinstance(data, pickle.PickleBuffer) else data, self.value)
-
-    def persistent_id(self, obj: Any) -> int | None:
-        if type(obj) in (str, tuple):  # a model that is loaded later may have the same constants
-            return None
-        is_fixed = isinstance(obj, type | FunctionType | ModuleType) or id(obj) in self._models
-        return 0 if is_fixed else None
-
-    def reducer_override(self, obj: Any) -> Any:
-        try:
-            reduced = obj.__reduce_ex__(5)
-        except Exception:
-            return int, ()
-        return (int, ()) if isinstance(reduced, str) else reduced
-
-
-def checksums(modules: Mapping[str, ModuleType]) -> dict[str, int]:
-    """Return a checksum of each variable of some modules and of their classes, by dotted name."""
-    values = {}
-    for module_name, module in modules.items():
-        for name, value in own_variables(vars(module)).items():
-            values[f"{module_name}.{name}"] = value
-            if isinstance(value, type) and value.__module__ == module_name:
-                values |= {f"{module_name}.{name}.{key}": member for key, member in vars(value).items()}
-    sums = {}
-    models = shared_parts()
-    with quiet_pickling():
-        for name, value in values.items():
-            if not name.endswith("__") and not isinstance(value, type | FunctionType | ModuleType):
-                checksum = _Checksum(models)
-                with suppress(Exception):
-                    checksum.dump(value)
-                sums[name] = checksum.value
-    return sums

@@ -241,7 +241,7 @@ class PrivateCopy:
 
     def watch(self) -> None:
         """Remember the variables of the modules copied so far, which the caller can import too."""
-        from ksched.framework.configure.copying import checksums
+        from ksched.framework.configure.checksums import checksums
 
         self._checksums = checksums(self.modules.whole) | (self._checksums or {})
 
@@ -249,7 +249,7 @@ class PrivateCopy:
         """Return a note if a watched variable has changed. It is given once."""
         if self._checksums is None:
             return ()
-        from ksched.framework.configure.copying import checksums
+        from ksched.framework.configure.checksums import checksums
 
         now = checksums(self.modules.whole)
         changed = [name for name, before in self._checksums.items() if now.get(name) != before]

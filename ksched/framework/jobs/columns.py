@@ -17,7 +17,7 @@ from ksched.objects.wellknown import DEADLINE, ESTIMATED_RUN, REQUESTED_RUN
 from ksched.tables import PodView
 from ksched.tables.arrays import AnyArray, StrArray
 from ksched.tables.own_columns import Cell, column_array, job_dtype, pod_cell
-from ksched.tables.unknown_names import note, note_input, reading_for_the_model
+from ksched.tables.unknown_names import ReadingForTheModel, note, note_input
 from ksched.units import SECOND
 
 NEVER = (1 << 63) - 1
@@ -130,7 +130,7 @@ class Row:
     def deadline_s(self) -> float:
         if DEADLINE not in self.template.plain_annotations:
             return inf
-        with reading_for_the_model():  # the record of completed jobs has it, whether or not a policy asks
+        with ReadingForTheModel():  # the record of completed jobs has it, whether or not a policy asks
             time = self.template.deadline_s
         return inf if time is None else time
 
@@ -179,7 +179,7 @@ def expected_run(pod: PodView) -> tuple[float, str | None]:
     if ESTIMATED_RUN in annotations and (estimate_s := pod.plain_estimate_s()) is not None:
         return estimate_s, ESTIMATED_RUN
     if REQUESTED_RUN in annotations:
-        with reading_for_the_model():
+        with ReadingForTheModel():
             requested_s = pod.requested_run_s
         if requested_s is not None:
             return requested_s, REQUESTED_RUN

@@ -1,4 +1,4 @@
-"""Each job's speed on each node. A job's row is computed on first use, and kept until the nodes change."""
+"""Each job's speed on each node. A job's row is computed on first use, and kept while the answers hold."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from ksched.framework.jobs.columns import Row
 from ksched.tables import NODE, NodeTable, NodeView
 from ksched.tables.arrays import FloatArray, Int64Array, IntArray
 from ksched.tables.node_view import speeds_differ
-from ksched.tables.unknown_names import reading_for_the_model
+from ksched.tables.unknown_names import ReadingForTheModel
 
 _SPARE_ROWS = 64
 
@@ -25,7 +25,7 @@ class JobSpeeds:
 
     def __init__(self, table: NodeTable) -> None:
         self._table = table
-        self._position = -1
+        self._version: object = None
         self.basis: object = None
         """What :attr:`differ` was last computed from."""
         self.fastest = 1.0
@@ -60,8 +60,8 @@ class JobSpeeds:
 
     def slots(self, jobs: list[Row], ids: Int64Array, rows: IntArray) -> IntArray:
         """Return where the arrays have some ``rows`` of the job table, which lists these ``jobs`` and ``ids``."""
-        if self._position != self._table.logs[NODE].position:
-            self._position = self._table.logs[NODE].position
+        if self._version != self._present_version():
+            self._version = self._present_version()
             self._ids = self._ids[:0]
             self._slots = self._slots[:0]
             self.speeds = np.zeros((0, self._table.n))
@@ -72,8 +72,13 @@ class JobSpeeds:
         is_known[is_known] = self._ids[at[is_known]] == wanted[is_known]
         if not is_known.all():
             self._add(jobs, ids, np.unique(rows[~is_known]))
+            self._version = self._present_version()  # the model may have read the time for the first time
             at = self._ids.searchsorted(wanted)
         return self._slots[at]
+
+    def _present_version(self) -> object:
+        model = self._table.run_times
+        return self._table.logs[NODE].position, model and model.version
 
     def _add(self, jobs: list[Row], ids: Int64Array, rows: IntArray) -> None:
         if len(self._ids) + len(rows) > len(self.speeds):
@@ -81,7 +86,7 @@ class JobSpeeds:
         slots = len(self._ids) + np.arange(len(rows))
         nodes = NodeView(self._table)
         model = self._table.run_times
-        with reading_for_the_model():  # backfilling needs them under any policy
+        with ReadingForTheModel():  # backfilling needs them under any policy
             for slot, row in zip(slots.tolist(), rows.tolist(), strict=True):
                 self.speeds[slot] = nodes.speed(jobs[row].template)
                 if model is not None:

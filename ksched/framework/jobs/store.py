@@ -550,8 +550,10 @@ class JobStore:
     def _follow_nodes(self, job: Job, now: int, *, is_start: bool) -> None:
         """Let a job progress at the speed of its slowest node, once the seconds that a model adds have passed."""
         table = self.capacity.table
-        names = {name for name in job.nodes.values() if name in table.index}
-        paces = [pace_on(job.template, table.nodes[table.index[name]]) for name in sorted(names)]
+        first_pods = {name: uid for uid, name in reversed(job.nodes.items()) if name in table.index}
+        paces = [
+            pace_on(job.pods.get(uid, job.template), table.nodes[table.index[name]]) for name, uid in first_pods.items()
+        ]
         job.row.done_s_rate *= min((pace.speed for pace in paces), default=1.0)
         if is_start:
             job.row.works_since = now + round(max((pace.added_s for pace in paces), default=0) * SECOND)
@@ -559,7 +561,7 @@ class JobStore:
     def follow_speeds(self) -> None:
         """Let the next :meth:`sync` ask for the speeds of the running jobs again, if they change with time."""
         run_times = self.capacity.table.run_times
-        if run_times is not None and run_times.reads_signals:
+        if run_times is not None and run_times.changes_with_time:
             self.dirty |= {row.job: None for row in self.rows if row.size}
 
     def _set_back(self, job: Job) -> None:

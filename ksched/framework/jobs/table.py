@@ -20,7 +20,6 @@ from ksched.framework.jobs.store import Job, JobStore
 from ksched.objects.gpu import GPU_MILLI, WHOLE_GPU_RESOURCES
 from ksched.tables import WHOLE, NodeView, PodView
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, IntArray, StrArray
-from ksched.tables.run_times import pace_on
 from ksched.tables.unknown_names import note, note_input
 from ksched.units import SECOND
 
@@ -251,10 +250,7 @@ class JobTable:
 
     def speed_on(self, row: int, node: int) -> float:
         """Return a job's speed alone on a node, as ``nodes.speed`` does: 1 without speeds, 0 if it cannot run there."""
-        table = self._store.capacity.table
-        if table.run_times is not None:
-            note_input("run times by node")
-        return pace_on(self.record(row).template, table.nodes[node]).speed
+        return float(NodeView(self._store.capacity.table).speed(self.record(row).template)[node])
 
     def run_times(self, rows: npt.ArrayLike | None = None) -> FloatArray:
         """Return the seconds that jobs are expected to need for the rest of their work on each node.

@@ -1,4 +1,4 @@
-"""Track the work of pods whose speed varies, and define the interface of run-time models.
+"""Track the work of pods whose speed varies.
 
 A pod's clock counts work in ns at speed 1. A process exits when the clock reaches the mark set at its start, so a speed
 change only reschedules the exit. Clocks are integers, which keeps results exact.
@@ -8,174 +8,28 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Sequence
-from functools import partial
 from math import prod
-from typing import Any, Final, NamedTuple, Protocol
+from typing import Final, NamedTuple
 
+from ksched.cluster.kubelet.execution.run_time_model import (
+    Machine,
+    RunningPod,
+    RunTimeModel,
+    added_seconds,
+    checked_job_speed,
+    checked_speed,
+    has_hooks,
+    tell,
+)
 from ksched.cluster.kubelet.execution.usage import Usage
 from ksched.cluster.kubelet.runtime.cri import RuntimeContainer
 from ksched.cluster.priorities import DELIVERY, END, PACE
-from ksched.errors import InputError, KschedError
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
-from ksched.objects.gpu import node_devices
-from ksched.objects.machinery.base import IdentityCache
-from ksched.objects.resources import CPU, MEMORY, allocatable_amounts, amount
+from ksched.objects.resources import CPU
 from ksched.objects.scaling import SCALING
 from ksched.sim.kernel import SECOND, Kernel, Timer
-from ksched.tables.own_columns import node_cells
 from ksched.tables.pod_view import PodView
-from ksched.tables.signals import shown_signals
-
-_SLOWEST = 1e-9
-"""A lower speed counts as 0, since the work would outlast the clock."""
-
-
-class RunningPod(PodView):
-    """A running pod's policy view and current usage."""
-
-    __slots__ = ("containers", "devices", "was_asked")
-
-    def __init__(self, pod: Pod) -> None:
-        super().__init__(pod)
-        self.containers: list[RuntimeContainer] = []
-        """The running containers."""
-        self.devices = frozenset(self.device_indices)
-        """The GPUs it holds, by their number on the node."""
-        self.was_asked = False
-        """Whether :meth:`usage` has ever been called."""
-
-    def usage(self, resource: str) -> int:
-        """Return current ``cpu`` (millicores) or ``memory`` (bytes) usage; for other resources, the request."""
-        self.was_asked = True
-        return self._demand(resource)
-
-    def _demand(self, resource: str) -> int:
-        if resource not in (CPU, MEMORY):
-            return self.info.requests.get(resource, 0)
-        return sum(used(container, resource) for container in self.containers)
-
-
-class Machine:
-    """A node, and the pods that run on it now. ``expire_at`` is told when a signal that was read changes (ns)."""
-
-    def __init__(
-        self, node: Node, pods: Sequence[RunningPod] = (), expire_at: Callable[[int], object] = lambda change_ns: None
-    ) -> None:
-        self._expire_at = expire_at
-        self.node = node
-        self.name = node.name
-        self.pods = pods
-        self._totals: dict[tuple[str, str], int] = {}
-
-    @property
-    def labels(self) -> dict[str, str]:
-        """The node's labels."""
-        return dict(self.node.metadata.labels)
-
-    def column(self, name: str) -> Any:
-        """Return the node's value in a column of the node table: a float (NaN if empty) or a string."""
-        return node_cells([self.node], name).item(0)
-
-    def signal(self, name: str) -> float:
-        """Return the present value of a signal on the node. The model is asked again when it changes."""
-        value, change_ns = shown_signals().on_node(name, self.node)
-        if change_ns is not None:
-            self._expire_at(change_ns)
-        return value
-
-    @property
-    def gpu_model(self) -> str:
-        """The GPU model, or "" if absent or unknown."""
-        found = _MODELS.get(self.node)
-        return _MODELS.put(self.node, node_devices(self.node).model) if found is None else found
-
-    def allocatable(self, resource: str) -> int:
-        """Return the allocatable amount: millicores for cpu, bytes for memory, else units; 0 if absent."""
-        amounts = _AMOUNTS.get(self.node)
-        if amounts is None:
-            amounts = _AMOUNTS.put(self.node, dict(allocatable_amounts(self.node.status)))
-        return amounts.get(resource, 0)
-
-    def usage(self, resource: str) -> int:
-        """Sum :meth:`RunningPod.usage` over the node's pods."""
-        return self._total("usage", resource)
-
-    def requested(self, resource: str) -> int:
-        """Sum the requests of the node's pods."""
-        return self._total("requests", resource)
-
-    def _total(self, what: str, resource: str) -> int:
-        total = self._totals.get((what, resource))
-        if total is None:
-            each = [pod.usage(resource) if what == "usage" else pod.info.requests.get(resource, 0) for pod in self.pods]
-            total = self._totals[what, resource] = sum(each)
-        return total
-
-
-class RunTimeModel(Protocol):
-    """A deterministic model of pod speed: 1 is nominal, 0.5 takes twice as long, and 0 stalls.
-
-    It is evaluated whenever a pod on the node starts, stops or changes its usage, and when a signal changes that it has
-    read. A model may also, or only, have ``added_seconds(pod, node)``: the time that each pod spends on its node before
-    its work begins, as for a transfer.
-    """
-
-    def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
-        """Return a speed of 0 or more. ``neighbours`` are the other pods running on the node."""
-
-
-class JobSpeedModel(Protocol):
-    """A factor on the speed of all pods of a gang or an elastic job, evaluated whenever one starts or stops."""
-
-    def job_speed(self, pods: Sequence[RunningPod], nodes: Sequence[Machine]) -> float:
-        """Return a factor of 0 or more. ``nodes`` has the node of each of the job's running ``pods``."""
-
-
-def checked_speed(model: object, method: str, context: str, *args: object) -> float:
-    """Ask a model for a speed. Raise InputError if it fails, or gives no such number."""
-    expected = "a number: 1 is nominal speed, 0.5 takes twice as long, 0 stalls"
-    speed = _checked(model, method, args, context, expected)
-    return speed if speed >= _SLOWEST else 0.0
-
-
-def added_seconds(model: object, pod: RunningPod, node: Machine) -> float:
-    """Ask a model for the time that a pod spends on a node before its work begins; 0 if it has no such method."""
-    if not hasattr(model, "added_seconds"):
-        return 0.0
-    return _checked(model, "added_seconds", (pod, node), f"for pod {pod.key} on {node.name}", "seconds, 0 or more")
-
-
-def _checked(model: object, method: str, args: Sequence[object], context: str, expected: str) -> float:
-    name = f"{getattr(model, 'class_name', type(model).__name__)}.{method}"
-    try:
-        value: Any = getattr(model, method)(*args)
-        is_good = 0 <= value <= 1e9
-    except KschedError:
-        raise
-    except Exception as error:
-        raise InputError(f"{name} raised {type(error).__name__}: {error}, {context}", where="run_time") from error
-    if not is_good:
-        raise InputError(f"{name} gave {value!r} {context}", where="run_time", hint=f"expected {expected}")
-    return float(value)
-
-
-def cpu_demand(pod: RunningPod) -> int:
-    """Return a pod's present CPU demand, without asking to be evaluated at each of its changes."""
-    return pod._demand(CPU)
-
-
-def used(container: RuntimeContainer, resource: str) -> int:
-    """Return a container's CPU or memory usage, falling back to its request."""
-    if container.has_usage:
-        return container.cpu if resource == CPU else container.memory
-    request: Any = container.spec.resources.requests.get(resource)
-    return 0 if request is None else amount(resource, request)
-
-
-_MODELS: IdentityCache[Node, str] = IdentityCache(1 << 14)
-_AMOUNTS: IdentityCache[Node, dict[str, int]] = IdentityCache(1 << 14)
-
 
 UNIT: Final = 10**15
 """A clock's ticks in one ns of work; speeds are whole numbers of ticks a ns."""
@@ -208,7 +62,7 @@ class _Run:
     """A running pod: its ``clock`` as of ``since``, its ``own`` speed and its effective ``pace``.
 
     The clock stands still for the first ``added`` ns, during which ``since`` lies in the future. A *period* lasts until
-    a signal changes that the model has read. ``alone`` is the pod's speed without neighbours in the present one.
+    a hook or a signal changes the model's answers. ``alone`` is the pod's speed without neighbours in the present one.
     """
 
     __slots__ = (
@@ -243,24 +97,32 @@ class Work:
     """The work of all pods. ``find_node`` returns a Node by name, or None if deleted.
 
     With ``lockstep``, a gang runs at the speed of its slowest pod. ``on_stop`` callbacks receive a :class:`Ran`.
-    With ``shares_cpu``, the model depends on usage while a node's CPU is overloaded. ``delaying`` is the model that has
-    ``added_seconds``, if any. ``full_speed`` gives a pod's undisturbed speed on a node, where that is not 1.
+    With ``shares_cpu``, the model depends on usage while a node's CPU is overloaded. ``own`` is the user's model, for
+    its ``added_seconds`` and hooks. ``full_speed`` gives a pod's undisturbed speed on a node, where that is not 1.
     """
 
     def __init__(
         self,
         kernel: Kernel,
-        model: RunTimeModel,
+        model: object,
         find_node: Callable[[str], Node | None],
         *,
         lockstep: bool = False,
-        job_models: Sequence[JobSpeedModel] = (),
+        job_models: Sequence[RunTimeModel] = (),
         shares_cpu: bool = False,
-        delaying: object = None,
+        own: object = None,
         full_speed: Callable[[PodView, Node], float] | None = None,
     ) -> None:
         self._full_speed = full_speed
-        self._delaying = delaying
+        self._own = own
+        self._has_hooks = has_hooks(own)
+        self.hook_calls = 0
+        """How often the model was told of a start or an end."""
+        self.on_changed_model: list[Callable[[], object]] = []
+        """Called when a hook has changed the speeds of running pods."""
+        self._asking_all: Timer | None = None
+        self._added_s: dict[str, float] = {}
+        """By uid, what the model has added to the start of each pod."""
         self._shares_cpu = shares_cpu
         self._usage: Usage | None = None
         self._job_models = job_models
@@ -293,6 +155,7 @@ class Work:
         pod, now = container.sandbox.pod, self._kernel.now
         uid = pod.metadata.uid or ""
         run = self._runs.get(uid)
+        is_start = run is None
         if run is None:
             view = RunningPod(pod)
             added = 0
@@ -308,15 +171,35 @@ class Work:
         run.processes[container] = _Process(None if run_ns is None else run.clock + run_ns * UNIT, then)
         run.view.containers.append(container)
         self._schedule_update(node)
+        if is_start and self._has_hooks:
+            self._tell("pod_started", run)
 
     def _added_ns(self, pod: RunningPod, node: str) -> int:
         """Return the time before a pod's work begins: the wait for its input, and then what the model adds."""
         added = 0
         if self.input_ready_ns is not None:
             added = max(self.input_ready_ns(pod, node) - self._kernel.now, 0)
-        if self._delaying is not None:
-            added += round(added_seconds(self._delaying, pod, self._machine(node, [pod])) * SECOND)
+        if self._own is not None:
+            seconds = self._added_s[pod.uid] = added_seconds(self._own, pod, self._machine(node, [pod]))
+            added += round(seconds * SECOND)
         return added
+
+    def added_s(self, uid: str) -> float | None:
+        """Return the seconds that the model has added to a pod's start; None if the pod has not started."""
+        return self._added_s.get(uid)
+
+    def _tell(self, hook: str, run: _Run) -> None:
+        self.hook_calls += 1
+        pods = [other.view for other in self._on_node[run.node].values()]
+        if tell(self._own, hook, run.view, self._machine(run.node, pods)) and self._asking_all is None:
+            self._asking_all = self._kernel.call_later(0, self._ask_all_again, priority=PACE)
+
+    def _ask_all_again(self) -> None:
+        self._asking_all = None
+        for node in self._on_node:
+            self._expire(node)
+        for listener in self.on_changed_model:
+            listener()
 
     def stop(self, container: RuntimeContainer) -> None:
         """Stop the process's work, if it is running."""
@@ -339,6 +222,8 @@ class Work:
             del self._gangs[run.gang][uid]
             self._job_speeds.pop(run.gang, None)
             self._keep_step(run.gang)
+        if self._has_hooks:
+            self._tell("pod_ended", run)
 
     def at_full_speed(self, pod: Pod, duration_ns: int) -> int:
         """Return the work that a pod does on its node in a duration that a user gave, as between checkpoints."""
@@ -351,7 +236,9 @@ class Work:
     def speeds_together(self, node: Node, pods: list[RunningPod]) -> list[float]:
         """Return the speeds that some pods would have if they shared a node."""
         machine = Machine(node, pods)
-        return [self._asked(pod, machine, pods[:place] + pods[place + 1 :]) for place, pod in enumerate(pods)]
+        return [
+            checked_speed(self._model, pod, machine, pods[:place] + pods[place + 1 :]) for place, pod in enumerate(pods)
+        ]
 
     def follow(self, usage: Usage) -> None:
         """Recompute speeds whenever replayed usage changes in a way that the model can notice."""
@@ -390,6 +277,7 @@ class Work:
     def forget(self, uid: str) -> None:
         """Drop a deleted pod."""
         self._stopped.pop(uid, None)
+        self._added_s.pop(uid, None)
 
     # -- speeds -----------------------------------------------------------------------------------------------
 
@@ -411,7 +299,7 @@ class Work:
         machine = self._machine(node, pods)
         gangs: dict[tuple[str, str], None] = {}
         for place, run in enumerate(runs.values()):
-            run.own = round(self._asked(run.view, machine, pods[:place] + pods[place + 1 :]) * UNIT)
+            run.own = round(checked_speed(self._model, run.view, machine, pods[:place] + pods[place + 1 :]) * UNIT)
             if run.gang is not None:
                 gangs[run.gang] = None
             else:
@@ -421,11 +309,16 @@ class Work:
             self._watch(self._usage, machine)
         for gang in gangs:
             self._keep_step(gang)
-        if node in self._expiries:
+        if self._has_hooks or node in self._expiries:
             for run in runs.values():
                 self._speed_alone(run)
 
-    def _expire_at(self, node: str, change_ns: int) -> None:
+    def read_ns(self) -> int:
+        """Return the time of the run, for a model."""
+        return self._kernel.now
+
+    def expire_at(self, node: str, change_ns: int) -> None:
+        """Ask for the speeds on a node again when a signal changes."""
         timer = self._expiries.get(node)
         if timer is None or change_ns < timer.time:
             if timer is not None:
@@ -434,6 +327,10 @@ class Work:
 
     def _signal_changed(self, node: str) -> None:
         del self._expiries[node]
+        self._expire(node)
+
+    def _expire(self, node: str) -> None:
+        """Drop the speeds on a node, since the model would now give others."""
         for run in self._on_node[node].values():
             self._end_period(run)
             if run.gang is not None:
@@ -442,7 +339,7 @@ class Work:
 
     def _speed_alone(self, run: _Run) -> float:
         if run.alone is None:
-            run.alone = self._asked(run.view, self._machine(run.node, [run.view]), [])
+            run.alone = checked_speed(self._model, run.view, self._machine(run.node, [run.view]), [])
         return run.alone
 
     def _end_period(self, run: _Run) -> None:
@@ -481,10 +378,7 @@ class Work:
         if gang not in self._job_speeds:
             pods = [run.view for run in self._gangs[gang].values()]
             nodes = [self._machine(run.node, []) for run in self._gangs[gang].values()]
-            speeds = (
-                checked_speed(model, "job_speed", f"for job {gang[1]}", pods, nodes) for model in self._job_models
-            )
-            self._job_speeds[gang] = prod(speeds)
+            self._job_speeds[gang] = prod(checked_job_speed(model, pods, nodes) for model in self._job_models)
         return self._job_speeds[gang]
 
     def _run_at(self, run: _Run, pace: int) -> None:
@@ -514,16 +408,13 @@ class Work:
         run.clock = process.mark  # a ns is not exactly so much work
         process.then()
 
-    def _asked(self, pod: RunningPod, node: Machine, neighbours: list[RunningPod]) -> float:
-        return checked_speed(self._model, "speed", f"for pod {pod.key} on {node.name}", pod, node, neighbours)
-
     def _machine(self, name: str, pods: list[RunningPod]) -> Machine:
         node = self._find_node(name)
         if node is None:
             node = self._nodes[name]  # deleted, with pods that still run
         else:
             self._nodes[name] = node
-        return Machine(node, pods, partial(self._expire_at, name))
+        return Machine(node, pods, self)
 
     def _notify(self, run: _Run) -> None:
         self._end_period(run)

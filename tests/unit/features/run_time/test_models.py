@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 import yaml
 
-from ksched.cluster.kubelet.execution.work import Machine, RunningPod
+from ksched.cluster.kubelet.execution.run_time_model import Machine, RunningPod
 from ksched.errors import InputError
 from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan

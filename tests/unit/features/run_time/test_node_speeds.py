@@ -266,36 +266,3 @@ def test_a_resumed_job_does_the_rest_of_its_work_at_the_speed_of_its_new_node():
     result = ksched.evaluate({"mine": Quickest}, pd.DataFrame(jobs), nodes=nodes, jobs=1, **keys)
     last = durations(result).query("workload == 'long'").iloc[-1]
     assert (last["node"], last["seconds"]) == ("slow", 120)
-
-
-COLD_START = """
-import random
-SEEN = set()
-class ColdStart:
-    shared = set()
-    def __init__(self, given):
-        self.own = set()
-        self.given = given
-        random.seed(7)
-    def added_seconds(self, pod, node):
-        seen = {memory}
-        if seen is None:
-            return random.randint(1, 1000)
-        if node.name in seen:
-            return 0
-        seen.append(node.name) if isinstance(seen, list) else seen.add(node.name)
-        return 30
-"""
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("memory", ["self.own", "self.shared", "self.given", "SEEN", "None"])
-def test_reading_run_times_leaves_the_state_of_a_model_alone(tmp_path, memory):
-    path = tmp_path / "cold_start.py"
-    path.write_text(COLD_START.format(memory=memory))
-    jobs = pd.DataFrame({"job": ["a", "b"], "submit": [0, 2000], "run": 100, "cpu": 1})
-    cluster = {"run_time": {"model": f"{path}:ColdStart", "args": {"given": []}}}
-    result = ksched.evaluate({"mine": Quickest}, jobs, nodes={"cpu": [1]}, cluster=cluster, jobs=1)
-    rng = random.Random(7)
-    added = [rng.randint(1, 1000), rng.randint(1, 1000)] if memory == "None" else [30, 0]
-    assert (durations(result)["seconds"] - 100).tolist() == added

@@ -4,12 +4,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from ksched.cluster.kubelet.execution.work import _SLOWEST, checked_speed, duration_ns
+from ksched.cluster.kubelet.execution.run_time_model import _SLOWEST, Machine, checked_speed
+from ksched.cluster.kubelet.execution.work import duration_ns
 from ksched.errors import InputError
+from ksched.testing import make_node
 
 
 def asked(speed):
-    return checked_speed(SimpleNamespace(speed=lambda: speed), "speed", "for a pod")
+    return checked_speed(
+        SimpleNamespace(speed=lambda *_: speed), SimpleNamespace(key="web"), Machine(make_node("n")), []
+    )
 
 
 def test_a_duration_is_the_nearest_nanosecond():
@@ -22,5 +26,5 @@ def test_a_speed_too_small_to_count_stalls():
 
 @pytest.mark.parametrize("speed", [-1e-9, 2e9, float("nan")])
 def test_any_other_speed_is_refused(speed):
-    with pytest.raises(InputError, match="for a pod"):
+    with pytest.raises(InputError, match="for pod web on n"):
         asked(speed)
