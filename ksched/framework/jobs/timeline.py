@@ -57,13 +57,19 @@ class Timeline:
 
     def add(self, begin: float, end: float, nodes: IntArray, amounts: Int64Array) -> None:
         """Add amounts, a row for each of some distinct nodes, during an interval."""
-        positions = np.full(len(self._all), -1)
-        positions[nodes] = np.arange(len(nodes))
-        is_changed = positions >= 0
+        is_changed = np.zeros(len(self._all), dtype=np.bool_)
+        is_changed[nodes] = True
         self._split(is_changed, begin)
         self._split(is_changed, end)
-        steps = (is_changed[self.nodes] & (self._begins < end) & (self._ends > begin)).nonzero()[0]
-        self.free[steps] += amounts.take(positions[self.nodes[steps]], 0)
+        self.free = self.free_with(begin, end, nodes, amounts)
+
+    def free_with(self, begin: float, end: float, nodes: IntArray, amounts: Int64Array) -> Int64Array:
+        """Return ``free`` as :meth:`add` would leave it, for an interval that has been added on these nodes before."""
+        by_node = np.zeros((len(self._all) + 1, self.free.shape[1]), dtype=np.int64)
+        by_node[nodes] = amounts
+        is_during = (self._begins < end) & (self._ends > begin)
+        # The other steps take the last row, which adds nothing.
+        return self.free + by_node.take(np.where(is_during, self.nodes, -1), 0)
 
     def _split(self, nodes: BoolArray, time: float) -> None:
         is_split = nodes[self.nodes] & (self._begins < time) & (time < self._ends)
@@ -79,36 +85,45 @@ class Timeline:
         self._ends[first_halves] = time
         self._begins[first_halves + 1] = time
 
-    def starts(self, counts: Int64Array, pods: int, length: float | FloatArray) -> FloatArray:
+    def starts(self, counts: Int64Array, pods: int, length: float | FloatArray, before: float = inf) -> FloatArray:
         """Return, in order, the beginnings of steps from which ``pods`` fit for a ``length`` without changing nodes.
 
-        ``counts`` is how many of them fit during each step. The length may differ by node.
+        ``counts`` is how many of them fit during each step. The length may differ by node. Only starts ``before``
+        a time are returned.
         """
+        times = self._begins[self._begins < before]
         if len(self._all) == 1:
             shortages = np.where(counts < pods, self._begins, inf)
             next_shortage = np.minimum.accumulate(shortages[::-1])[::-1]
-            return self._begins[next_shortage >= self._begins + length]
-        # Cut the counts into layers. Each unbroken run of a layer takes so many pods, if they start early enough.
-        counts = np.minimum(counts, pods)
-        levels = np.unique(counts[counts > 0])
-        is_open = counts >= levels[:, None]
-        continues = np.zeros((len(levels), len(counts) + 1), dtype=np.bool_)
+            return times[next_shortage[: len(times)] >= times + length]
+        firsts, lasts, heights = self._runs(np.minimum(counts, pods))
+        begins = self._begins[firsts]
+        ends = self._ends[lasts]
+        if isinstance(length, np.ndarray):
+            length = length[self.nodes[firsts]]
+        usable = ((begins < before) & (begins + length <= ends)).nonzero()[0]
+        if not len(usable):  # the usual answer to whether a reservation can move forward
+            return times[:0]
+
+        # Each run takes its pods from its beginning until its latest start.
+        latest = np.subtract(ends, length, out=ends, where=ends < inf)
+        times = np.unique(times)
+        size = len(times) + 1
+        opened = np.bincount(times.searchsorted(begins[usable]), heights[usable], size)
+        closed = np.bincount(times.searchsorted(latest[usable], "right"), heights[usable], size)
+        return times[np.add.accumulate(opened - closed)[:-1] >= pods]
+
+    def _runs(self, counts: Int64Array) -> tuple[IntArray, IntArray, IntArray]:
+        """Cut counts into layers. Return the first step, the last step and the height of each unbroken run of one."""
+        occurrences = np.bincount(counts)
+        occurrences[0] = 1
+        levels = occurrences.nonzero()[0]
+        is_open = counts > levels[:-1, None]
+        continues = np.zeros((len(is_open), len(counts) + 1), dtype=np.bool_)
         continues[:, 1:-1] = is_open[:, :-1] & is_open[:, 1:] & (self._ends[:-1] < inf)
         layers, firsts = (is_open & ~continues[:, :-1]).nonzero()
         lasts = (is_open & ~continues[:, 1:]).nonzero()[1]
-        times = np.unique(self._begins)
-        opens = times.searchsorted(self._begins[firsts])
-        if isinstance(length, np.ndarray):
-            latest = self._ends[lasts]
-            np.subtract(latest, length[self.nodes[lasts]], out=latest, where=latest < inf)
-            closes = times.searchsorted(latest, "right")
-        else:
-            closes = (times + length).searchsorted(self._ends[lasts], "right")
-        closes = np.maximum(closes, opens)
-        heights = np.diff(levels, prepend=0)[layers]
-        size = len(times) + 1
-        fitting = np.add.accumulate(np.bincount(opens, heights, size) - np.bincount(closes, heights, size))
-        return times[fitting[:-1] >= pods]
+        return firsts, lasts, (levels[1:] - levels[:-1])[layers]
 
     def first_gap(self, request: Int64Array, ready: FloatArray, length: FloatArray) -> FloatArray:
         """Return when a request first fits on each node for its ``length``, from its ``ready`` time; or infinity."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Mapping
+from math import inf
 from typing import NamedTuple
 
 import numpy as np
@@ -131,25 +132,44 @@ class Bookings:
 
     # -- reserving ------------------------------------------------------------------------------------------
 
-    def reserve(self, row: int, *, later: bool = False, earlier: Booking | None = None) -> Booking | None:
+    def reserve(self, row: int, *, later: bool = False) -> Booking | None:
         """Move a job's reservation to the earliest time, ``later`` than now if so asked. None if it never fits.
 
-        It keeps its nodes, or those of an ``earlier`` booking, unless other ones let it start sooner.
+        It keeps its nodes, unless other ones let it start sooner.
         """
-        earlier = self.cancel(row) or earlier
-        shapes = self._places.shapes(row)
-        timeline = self._timeline
-        counts = self._places.counts(shapes[0], timeline.free, None if self.is_pool else timeline.nodes)
-        starts = timeline.starts(counts, shapes.count(shapes[0]), self._length(row))
-        starts = starts[starts >= self.now + later]
-        if earlier is not None and earlier.start >= self.now + later and self._is_free(earlier):
-            starts = starts[starts < earlier.start]
-        else:
-            earlier = None
-        booking = self._first_fitting(row, starts.tolist()) or earlier
+        earliest = self.now + later
+        kept = self.by_row.get(row)
+        if kept is not None and (kept.start < earliest or self._lacks_capacity(kept)):
+            self.cancel(row)
+            kept = None
+        starts = [start for start in self._starts(row, kept) if start >= earliest]
+        if not starts:  # most reservations stay, and leave the timeline as it is
+            return kept
+        self.cancel(row)
+        booking = self._first_fitting(row, starts) or kept
         if booking is not None:
             self.book(row, booking)
         return booking
+
+    def _starts(self, row: int, own: Booking | None) -> list[float]:
+        """List the times at which counts let a job start: before its ``own`` reservation, whose capacity it may use."""
+        timeline = self._timeline
+        free = timeline.free
+        before = inf
+        if own is not None:
+            free = timeline.free_with(own.start, own.end, own.nodes, own.amounts)
+            before = own.start
+        shapes = self._places.shapes(row)
+        counts = self._places.counts(shapes[0], free, None if self.is_pool else timeline.nodes)
+        starts: list[float] = timeline.starts(counts, shapes.count(shapes[0]), self._length(row), before).tolist()
+        return starts
+
+    def _lacks_capacity(self, booked: Booking) -> bool:
+        """Return whether a reservation on the timeline takes an amount that is not there."""
+        if self._timeline.free.min() >= 0:
+            return False
+        left = self._timeline.least(booked.start, booked.end).take(booked.nodes, 0)
+        return bool(booked.amounts[left < 0].any())
 
     def _first_fitting(self, row: int, starts: list[float]) -> Booking | None:
         """Try starts in order. Counts alone know nothing of topology, unequal pods or single devices."""

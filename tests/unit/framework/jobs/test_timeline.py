@@ -46,3 +46,5 @@ def test_starts_are_the_changes_from_which_pods_fit_throughout(node_count, lengt
             assert possible & changes <= set(starts) <= possible, seed
             assert starts == sorted(starts)
             assert starts[:1] == sorted(possible)[:1]
+            early = timeline.starts(timeline.free[:, 0].clip(0), pods, length, before=10).tolist()
+            assert early == [time for time in starts if time < 10]
