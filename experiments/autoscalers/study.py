@@ -113,7 +113,7 @@ def main() -> None:
         primary=[COST, EVICTIONS],
         defaults="fixed",
         autoscaling={"groups": machine_types(), "scaler": "karpenter", "on_eviction": "resume"},
-        replay={"expand": "pods", "decisions": "none"},
+        replay={"expand": "pods"},
     )
     print(table(result).round(2).to_string(na_rep=""))
     result.plot("trade_off").save(output / "evictions.svg", width=5)

@@ -23,11 +23,11 @@ THRESHOLDS = (10, 20, 30, 50)
 SHARED = {
     "defaults": "fixed",
     "replicates": {"cells": 8},
-    "replay": {"expand": "pods", "decisions": "none"},
+    "replay": {"expand": "pods"},
     "on_preemption": "resume",
     "job_overheads": {"migrate": "60s"},
 }
-WITH_OWNERS = {"expand": "workloads", "decisions": "none"}
+WITH_OWNERS = {"expand": "workloads"}
 """The descheduler evicts no bare pod."""
 NODES = "nodes_in_use_mean"
 METRICS = [NODES, "moved_pods", "submitted_jobs", "job_wait_mean"]

@@ -35,7 +35,7 @@ SUBMISSIONS = {
     "one Job, default": ("workloads", "default"),
 }
 """The replay option ``expand``, and the policy."""
-BARE_PODS = {"expand": "pods", "decisions": "none"}
+BARE_PODS = {"expand": "pods"}
 UNITS = {"units": {"submit": "s", "run": "s", "cpu": "cores"}, "node_units": {"cpu": "cores"}}
 
 
@@ -136,7 +136,7 @@ def throughputs(setting: str, instances: Sequence[int], pods: int, **options: An
         one_job(pods, equal_nodes(pods // 4, cpu=8)),
         axes={"instances": list(instances)},
         cluster={"preset": "realistic", "scheduler": scheduler},
-        replay={"expand": expand, "decisions": "none", "horizon": "15m"},
+        replay={"expand": expand, "horizon": "15m"},
         **options,
     )
     table = result.summary(["scheduling_throughput", "conflict_rate", "scheduled_pods"])

@@ -137,7 +137,7 @@ def main() -> None:
             subprocess.run([sys.executable, "-m", "ksched", "traces", "fetch", f"openb:{name}"], check=True)
 
     def evaluate(name: str, *arguments: Any, **keys: Any) -> Any:
-        keys |= {"replay": {"decisions": "none"}, "output": options.output / name, "jobs": options.jobs}
+        keys |= {"output": options.output / name, "jobs": options.jobs}
         return ksched.evaluate(*arguments, defaults="fixed", progress=False, **keys)
 
     wrong_expectations(evaluate)

@@ -21,7 +21,7 @@ from ksched.report.statistics import paired_difference
 LENGTH, TRAINING = 256, 23
 """The jobs of a sequence, and the sequences to train on. The later ones are held out."""
 NODES = pd.DataFrame({"name": ["machine"], "cpu": 256, "mem_gb": 1})
-REPLAY = {"estimates": "run-time", "max_pods": 256, "decisions": "none"}
+REPLAY = {"estimates": "run-time", "max_pods": 256}
 METRICS = ["job_wait_mean", "slowdown_mean"]
 
 

@@ -38,7 +38,7 @@ def main() -> None:
     replicates = {"replicates": {"cells": 8}} if is_azure else {"seed": [0]}
 
     def measure(name: str, policies: dict[str, object], **replay: object) -> pd.DataFrame:
-        replay |= {"expand": "pods", "decisions": "none"}
+        replay |= {"expand": "pods"}
         keys = {"output": options.output / options.workload / name, "jobs": options.jobs, "replay": replay}
         keys["defaults"] = "fixed"
         values = ksched.evaluate(policies, options.workload, progress=False, **keys, **replicates).comparison.per_run

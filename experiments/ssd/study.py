@@ -35,7 +35,7 @@ def main() -> None:
         focus=["Ssd"],
         seed=[0],
         defaults="fixed",
-        replay={"expand": "pods", "decisions": "none"},
+        replay={"expand": "pods"},
     )
     print(result.summary(METRICS).round(2).to_string())
     result.plot("trade_off").save(options.output / "sweep.svg", width=5)

@@ -73,7 +73,7 @@ def replay_half(
     workload: str, policies: dict[str, Any], options: argparse.Namespace, output: Path, *, is_first: bool
 ) -> pd.DataFrame:
     """Return the metrics of each run on one half of a workload."""
-    replay = {"expand": "pods", "decisions": "none"}
+    replay = {"expand": "pods"}
     edit = {}
     if is_first:
         replay["horizon"] = f"{FIRST_HALF_DAYS[workload]}d"

@@ -39,7 +39,7 @@ baseline: {policy: default}
 axes:
   policy: {default: {}, best-fit: {score: {BestFit: 1}, plugins: [Fifo]}}
   seed: [1, 2]
-trace: {path: trace, replay: {mode: timestamp, expand: pods}}
+trace: {path: trace, replay: {mode: timestamp, expand: pods, decisions: counted}}
 faults: {schedule: [{at: 1s, for: 1m, node_crash: {share: 0.5}}]}
 autoscaling: {groups: {more: {resources: {cpu: 1}, max: 1, start: 1}}, trace_nodes: true}
 traffic: {calls: [{caller: batch-00-0, called: service-43-2, rate: 1}]}

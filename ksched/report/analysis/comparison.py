@@ -387,7 +387,7 @@ def compare(
     Examples:
         >>> comparison = ksched.compare(ksched.open_results("results/example"))
         >>> round(comparison.row("pack", "generated", "imbalance_mean", "cpu")["diff"], 1)
-        1.2
+        1.3
     """
     return _compare(results, baseline, metrics_of(results, metrics, primary))
 
