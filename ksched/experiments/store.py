@@ -230,7 +230,7 @@ class ResultStore(ResultDirectory):
         if "replicate" in spec.config:
             config["replicate"] = spec.config["replicate"]
         relabelled = pretty_json(facts | {"axes": dict(spec.axes), "trace": spec.trace, "config": config})
-        if json.loads(relabelled) != facts:
+        if relabelled != path.read_bytes():
             self.write(path, relabelled)
 
     def write_origin(self, experiment: Path, data: Path | None) -> None:

@@ -147,6 +147,11 @@ def create_store(plan: Plan, root: Path) -> ResultStore:
         source_file=experiment.path,
     )
     store.write_origin(experiment.path, plan.selected[0].data)
+    # A reader opens every finished run that the plan lists, and not only those that are due.
+    due = {spec.run_id for spec in plan.due}
+    for run in plan.runs:
+        if run.spec.run_id not in due and store.state(run.spec.run_id) == "done":
+            store.relabel(run.spec)
     return store
 
 

@@ -32,6 +32,7 @@ from ksched.experiments.workloads import TraceFragment
 from ksched.objective.outcome import BASELINE, CALLER, Candidate, Outcome, Problem
 from ksched.objective.workers import Workers
 from ksched.objects.machinery.quantity import Quantity
+from ksched.report.analysis.primary import references_in
 from ksched.report.metrics.registry import Function, Metric, all_metrics
 from ksched.traces.edit import edit_trace
 from ksched.traces.edit.own_cluster import OwnCluster
@@ -109,6 +110,8 @@ class Objective:
         given = [*([] if metric is None else [metric]), *([metrics] if isinstance(metrics, str) else metrics)]
         texts, functions = _named(given)
         keys = {"name": "objective", **keys}
+        if references := references_in(texts):  # so that a limit can use the name of such a metric
+            keys["metrics"] = references
         if limits is not None:
             keys["limits"] = limits
         if "rivals" in keys:

@@ -57,7 +57,8 @@ def test_prose_names_the_two_largest_regressions_and_the_table_all():
     mine |= {"lost_pods": 9, "preferences_met": 70}
     policies = {"base": base, "first": mine, "second": mine, "third": mine}
     values = {policy: {name: [value] for name, value in own.items()} for policy, own in policies.items()}
-    answer = invented(values, primary=["nodes_in_use_mean"], focus=["first", "second", "third"]).answer
+    focus = ["first", "second", "third"]
+    answer = invented(values, primary=["nodes_in_use_mean"], focus=focus, risk_limits={"preferences_met": None}).answer
     for finding in answer.findings:
         names = [cost.metric.name for cost in finding.costs]
         assert names == ["deadline_misses", "preferences_met", "lost_pods", "job_wait_mean"]
@@ -75,7 +76,8 @@ def test_the_answer_of_the_quickstart_fits_in_twenty_lines(cli):
     assert (
         len(done.out.partition("\n\n")[0].split()) <= 80 and done.out.count("free-memory") == 1
     )  # in the header of the only table
-    *answer, path = lines
+    *answer, figures, path = lines
+    assert "ksched report " in figures
     assert len(lines) <= 20 and max(map(len, answer)) <= 80 and path.startswith("report: ")
 
 
@@ -151,7 +153,8 @@ def test_a_baseline_that_finishes_later_has_not_done_less_work():
     result = ksched.evaluate({"default": {}, "pack": "MostAllocated"}, jobs, nodes=nodes, **keys, **QUIET)
     rows = result.comparison.frame.set_index(["metric", "part"])
     assert rows.loc[("makespan", ""), "diff"] < 0 < rows.loc[("imbalance_mean", "memory"), "diff"]
-    assert rows.loc[("imbalance_mean", "memory"), "comparable"] and not rows["note"].str.contains("less work").any()
+    assert not rows["note"].str.contains("less work").any()
+    assert "default breaks the limit on mean slowdown" in rows.loc[("imbalance_mean", "memory"), "note"]
 
 
 def test_a_tables_note_describes_what_was_replayed():
@@ -212,7 +215,7 @@ def test_delays_beyond_the_end_of_separate_periods_win_no_verdict():
     keys = {"primary": ["nodes_in_use_mean"], "replicates": {"separate_periods": 8}, **QUIET}
     frame = ksched.evaluate(policies, jobs, nodes=NODES, **keys).comparison.frame
     verdicts = frame.query("metric == 'nodes_in_use_mean'").set_index("policy")["verdict"]
-    assert verdicts.to_dict() == {"packed": "better", "late": "incomparable"}
+    assert verdicts.to_dict() == {"packed": "better", "late": "trade-off"}
 
 
 @pytest.mark.parametrize(("asked", "cost"), [("nodes_in_use_mean", "moved_pods"), ("makespan", "lost_pods")])

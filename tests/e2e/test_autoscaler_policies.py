@@ -81,7 +81,8 @@ def test_buying_too_little_cannot_win():
     result = answer.findings[0].result
     assert result.value < 0.8 * result.other_value
     assert not result.is_comparable
-    assert "stingy did less work" in str(answer)
+    assert [(bar.policy, bar.gap.metric) for bar in answer.bars] == [("stingy", "slowdown_mean")]
+    assert "a trade-off, and no win" in str(answer)
 
 
 def test_buying_too_late_is_exposed():
@@ -154,9 +155,11 @@ def test_a_node_expires_by_its_recorded_age_and_drifts_if_the_limit_changes():
     assert left_min["longer"] < 10
 
 
-def test_an_objective_says_which_autoscaler_its_candidates_get(capfd):
-    ksched.Objective("jobs", autoscaling={"recorded": True}, prices="prices.csv", defaults="auto")
-    assert "set `autoscaling.scaler`" in capfd.readouterr().err
+def test_the_candidates_of_an_objective_get_the_autoscaler_of_a_comparison():
+    expected = evaluate(Late).summary("cost_provisioned")["cost_provisioned"]["Late"]
+    keys = {key: value for key, value in KEYS.items() if key != "jobs"}
+    with ksched.Objective("jobs", autoscaling={"recorded": True}, **keys) as objective:
+        assert objective(Late).value == pytest.approx(expected)
 
 
 def test_other_policies_get_the_settings_of_the_baseline(cli):

@@ -40,29 +40,27 @@ def test_an_incomparable_change_is_no_trade_off_and_its_mark_says_why(cli):
     """The default puts the small pod on the large node, so its gang starts late and holds less in the window."""
     jobs = "job,task,submit_s,run_s,cpu\ng,small,0,600,5\ng,large,0,600,13\n"
     text = summary(cli, jobs, "name,cpu\nbig,16\nlittle,6\n", "--gangs", "--policy", "MostAllocated")
-    assert "‡ incomparable: default had less work on its nodes in the measured time" in text
+    reason = "default breaks the limit on work done in the measured time"
+    assert f"‡ no win: {reason}" in text
     assert "Trade-off" not in text
-    assert "default had less work on its nodes in the measured time" in Path("out/report/tables/main.tex").read_text()
+    assert reason in Path("out/report/tables/main.tex").read_text()
 
 
-@pytest.mark.parametrize(("full_watts", "depends"), [(200, True), (400, False)])
-def test_energy_names_its_period_and_says_if_the_result_depends_on_it(cli, full_watts, depends):
+@pytest.mark.parametrize(("full_watts", "change"), [(200, "38% lower"), (400, "4.2% higher")])
+def test_energy_ends_with_its_own_run_and_names_that_period(cli, full_watts, change):
     """Both nodes idle at 100 W. The job takes an hour on the one, which adds 40 W, and half of that on the other."""
     nodes = f"name,cpu,speed,idle_watts,max_watts\nslow,8,1,100,180\nquick,4,2,100,{full_watts}\n"
     policy = score_file("nodes.speed(pod)")
     text = summary(cli, "job,submit_s,run_s,cpu\na,0,3600,4\n", nodes, "--policy", policy, "--metric", "energy")
-    common_wh = 200 + (full_watts - 100) / 2
-    own_wh = common_wh - 100
-    assert f"({common_wh:.1f} Wh against 240.0 Wh)" in text
-    assert text.startswith("It depends on the period") == depends
-    assert (f"({own_wh:.1f} Wh against 240.0 Wh) if each is measured until its own end" in text) == depends
-    period = "sums energy and job energy until the slowest policy has finished"
+    own_wh = (100 + full_watts) / 2
+    assert text.startswith(f"mine has {change} energy than default ({own_wh:.1f} Wh against 240.0 Wh)")
+    period = "sums energy and job energy until each policy's own last job has ended"
     assert period in text
     printed = [line for line in Path("out/report/tables/main.tex").read_text().splitlines() if not line.startswith("%")]
     assert period in " ".join(printed)
 
 
-def test_a_grid_depends_on_the_period_too(cli):
+def test_a_grid_names_the_period_of_energy_too(cli):
     Path("jobs.csv").write_text("job,submit_s,run_s,cpu\na,0,3600,4\nb,4000,3600,4\n")
     Path("nodes.csv").write_text("name,cpu,speed,idle_watts,max_watts\nslow,8,1,100,180\nquick,4,2,100,200\n")
     Path("grid.yaml").write_text(
@@ -71,8 +69,9 @@ def test_a_grid_depends_on_the_period_too(cli):
         "trace: {jobs: jobs.csv, nodes: nodes.csv, edit: {load: '${load}'}}"
     )
     comparison = ksched.compare(ksched.run_experiment("grid.yaml", "out", **QUIET).results)
-    assert str(comparison.answer).startswith("It depends on the period: over both settings, mine has")
-    assert "own end" in main_table(comparison)
+    assert str(comparison.answer).startswith("Over both settings, mine has 13% lower energy")
+    assert "own last job has ended" in str(comparison.answer)
+    assert "own last job has ended" in main_table(comparison)
 
 
 def test_no_loss_is_denied_beside_an_outage():

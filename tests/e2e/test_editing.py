@@ -93,7 +93,8 @@ def test_the_result_after_an_edit_equals_a_first_one(cli, calls, edit):
     again = cli(*COMMAND, *more, "-j", "1")
     assert (calls["rankings"] > 0) == (edit != "score")
     first = cli(*COMMAND[:-1], "new", *more, "-j", "1")
-    assert again.out.partition("report:")[0].splitlines()[-15:] == first.out.partition("report:")[0].splitlines()[-15:]
+    summaries = [done.out.partition("\nfigures as")[0].splitlines()[-15:] for done in (again, first)]
+    assert summaries[0] == summaries[1]
     assert stored("out", "plan.json")["panel"]["standings"] == stored("new", "plan.json")["panel"]["standings"]
     assert stored("out", "divergence.json") == stored("new", "divergence.json")
 

@@ -123,7 +123,14 @@ def test_kube_scheduler_preempts_and_rejects_as_the_model_does():
     columns = ["workload", "outcome", "reason"]
     real, modelled = (sweep.table("pods", columns, policy=name)[columns] for name in ("external", "default"))
     assert real.astype(str).to_numpy().tolist() == modelled.astype(str).to_numpy().tolist()
-    assert real["outcome"].tolist() == ["preempted", "scheduled", "scheduled", "unschedulable", "scheduled"]
+    assert real["outcome"].tolist() == [
+        "preempted",
+        "scheduled",
+        "scheduled",
+        "scheduled",
+        "unschedulable",
+        "scheduled",
+    ]
     ideas = json.loads((sweep.directory / "policies.json").read_text())["ideas"]
     assert any("kube-scheduler --config" in idea for idea in ideas.values())
 

@@ -125,9 +125,8 @@ def test_call_latency_leads_with_its_distribution(cli):
     Path("web.csv").write_text("service,submit,end,cpu,mem_gb\nweb,0,600,1,1\n")
     Path("nodes.csv").write_text("name,cpu,mem_gb,zone\nnear,2,2,east\nother,3,3,west\nfar,64,64,north\n")
     inputs = ["web.csv", "--nodes", "nodes.csv", "--calls", "calls.csv", "--round-trips", "trips.csv"]
-    done = cli(
-        "compare", *inputs, "--policy", "MostAllocated", "--rival", "none", "--draws", "0", "-j", "1", "-o", "out"
-    )
+    options = ["--rival", "none", "--draws", "0", "--figures", "-j", "1", "-o", "out"]
+    done = cli("compare", *inputs, "--policy", "MostAllocated", *options)
     assert done.code == 0, done.err
     page = Path("out/report/index.html").read_text(encoding="utf-8")
     assert re.findall(r'<figure id="(\w+)"', page)[:2] == ["change", "latency_cdf"]

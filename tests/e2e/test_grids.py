@@ -110,6 +110,8 @@ def test_the_details_of_a_cell_are_made_on_request(cli, files):
     assert sorted(order, key=page.index) == order
     assert "--details jobs=3" in page and 'class="workload"' not in page
     assert not Path("out/divergence.json").exists()
+    assert not figure_names()
+    assert cli("report", "out").code == 0
     overview = figure_names()
     assert {"sweep-jobs", "guardrails"} <= overview and not any(name[0].isdigit() for name in overview)
     short = shapes_of_tables()

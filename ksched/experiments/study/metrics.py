@@ -14,7 +14,7 @@ from ksched.experiments.study.policy_traits import preference_scores
 from ksched.objects import allocatable_amounts, node_devices
 from ksched.objects.resources import EPHEMERAL_STORAGE
 from ksched.report.analysis.limits import TOLERANCES, TRAINING_BOUNDS, Limits, limit_table
-from ksched.report.analysis.primary import NamedMetrics, limited_references, resolve_metrics
+from ksched.report.analysis.primary import NamedMetrics, limited_references, own_metrics, references_in, resolve_metrics
 from ksched.report.metrics.needs import Content, Need, Setting, needs_of_part
 from ksched.report.metrics.registry import Function, Metric, is_shipped
 from ksched.runs.run_spec import RunSpec
@@ -34,13 +34,17 @@ def experiment_metrics(
 ) -> NamedMetrics:
     """Load an experiment's metrics and ``more``. Resolve its primary ones, or those ``named`` at ``where``."""
     written = experiment.document
-    return resolve_metrics(
-        [*written.data.get("metrics", ()), *limited_references(written.data)],
-        written.data.get("primary", ()) if named is None else named,
-        more,
-        folder=experiment.folder,
-        where=lambda key: where if where and key == "primary" else written.where((key,)),
-    )
+    listed = [*written.data.get("metrics", ()), *limited_references(written.data)]
+    primary = written.data.get("primary", ())
+
+    def locate(key: str) -> str:
+        return where if where and key == "primary" else written.where((key,))
+
+    if named is None:
+        return resolve_metrics(listed, primary, more, folder=experiment.folder, where=locate)
+    # A primary metric from a file is known by its name too.
+    known, _ = resolve_metrics(listed, references_in(primary), more, folder=experiment.folder, where=locate)
+    return resolve_metrics((), named, own_metrics(known), folder=experiment.folder, where=locate)
 
 
 def goal_of(experiment: Experiment, text: str, more: Iterable[Metric | Function], where: str) -> Metric:

@@ -117,8 +117,13 @@ def _written(results: Results) -> dict[str, list[object]]:
 def limited_references(keys: Mapping[str, Any]) -> list[str]:
     """List the references of the metrics that an experiment's limits name by their file or module."""
     texts = (text for key in (TOLERANCES, BOUNDS) for text in keys.get(key) or ())
-    references = (match["reference"] for match in map(_REFERENCE.fullmatch, texts) if match)
-    return [reference for reference in dict.fromkeys(references) if reference not in (keys.get("metrics") or ())]
+    return [reference for reference in references_in(texts) if reference not in (keys.get("metrics") or ())]
+
+
+def references_in(texts: Iterable[object]) -> list[str]:
+    """List the references among some names of metrics, without their parts."""
+    matches = (_REFERENCE.fullmatch(str(text)) for text in texts)
+    return list(dict.fromkeys(match["reference"] for match in matches if match))
 
 
 def limits_of(results: Results, known: Mapping[str, Metric]) -> Limits:
@@ -157,9 +162,8 @@ def _relocated(text: object, results: Results) -> object:
 def skipped_code(results: Results) -> list[str]:
     """Name the files and modules of the custom metrics that some results declare, if these may not run."""
     written = _written(results)
-    matches = filter(None, [_REFERENCE.fullmatch(str(text)) for text in written["primary"]])
     code = []
-    for reference in (*written["metrics"], *(match["reference"] for match in matches)):
+    for reference in (*written["metrics"], *references_in(written["primary"])):
         target = str(reference).rpartition(":")[0]
         if target.endswith(".py"):
             code.append(os.path.abspath(results.origin / target))
