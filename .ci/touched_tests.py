@@ -105,7 +105,7 @@ ALSO_TESTED_IN = {
     "ksched/report/analysis/judge.py": UNEARNED_WINS,
     "ksched/report/analysis/estimates.py": UNEARNED_WINS,
     "ksched/report/analysis/preferences.py": ["tests/unit/traces/test_preferences.py", *UNEARNED_WINS],
-    "ksched/report/analysis/idling.py": PREMISES,
+    "ksched/report/analysis/limits.py": ["tests/e2e/test_limits.py", *PREMISES],
     "ksched/report/answer": EARNED_SENTENCES,
     "ksched/report/charts": [
         *(f"tests/unit/report/test_{name}.py" for name in ("costs", "page", "sections", "sweeps", "variants")),

@@ -6,7 +6,7 @@ Free capacity is int64[amounts, nodes]. Its rows are the resources and then, if 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import lru_cache
+from functools import lru_cache, reduce
 from typing import NamedTuple
 
 import numpy as np
@@ -56,11 +56,9 @@ def count_fitting(free: Int64Array, request: Int64Array) -> Int64Array:
         free: Free amounts, int64[resources, nodes]; negative where a node is overcommitted.
         request: One pod's request, int64[resources]. Zeros are ignored; at least one amount must be positive.
     """
-    if 0 in request.tolist():
-        rows = request.nonzero()[0]
-        free = free.take(rows, 0)
-        request = request.take(rows)
-    counts: Int64Array = np.maximum(np.minimum.reduce(free // request[:, None]), 0)
+    # NumPy divides by one number several times as fast as by an array of them.
+    quotients = [free[resource] // amount for resource, amount in enumerate(request.tolist()) if amount]
+    counts: Int64Array = np.maximum(reduce(np.minimum, quotients), 0)
     return counts
 
 

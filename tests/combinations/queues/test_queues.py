@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from tests.combinations.test_planted_bugs import Bug, do_nothing, exit_early, plant
+from tests.combinations.test_planted_bugs import Bug, do_nothing, plant, report_early_ends
 
 from .invariants import INVARIANTS
 from .runner import check
@@ -60,7 +60,7 @@ def start_before_ranking(original, plan, order, **keys):
 
 
 BUGS = [
-    Bug("feasible", "fifo gangs", "ksched.runs.direct.rows.Rows.start", exit_early),
+    Bug("feasible", "fifo", "ksched.runs.direct.loop.table_jobs.TableJobs.results", report_early_ends),
     Bug("not_idle", "sjf", f"{PLAN}.fill_in_order", block_the_queue),
     Bug("not_overtaken", "own gangs", "ksched.framework.jobs.guesses.Guesses.rely", do_nothing),
     Bug("head_not_delayed", "easy shared_gpus", f"{EASY}._start_beside", start_anywhere),
@@ -75,8 +75,6 @@ BUGS = [
 @pytest.mark.sample(4)
 def test_a_planted_bug_is_caught(monkeypatch, bug):
     plant(monkeypatch, bug)
-    if ".direct.rows." in bug.target:
-        monkeypatch.setenv("KSCHED_PLAIN", "table-loop")
     scenarios = (draw_scenario(seed, tuple(bug.features.split())) for seed in range(20))
     assert any(bug.invariant in check(scenario, both_paths=False) for scenario in scenarios)
 

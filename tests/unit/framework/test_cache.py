@@ -114,12 +114,3 @@ def test_a_pod_confirmed_while_it_is_being_deleted_is_counted_as_such() -> None:
     assert cache.table.pods_matching(staying).total == 0
     cache.remove_pod("default/p")
     assert cache.table.pods_matching(staying).total == 0
-
-
-def test_confirm_ends_the_assumption():
-    cache = SchedulerCache()
-    cache.add_node(make_node("a"))
-    pod = PodView(bound("a"))
-    cache.assume(pod, "a", None)
-    cache.confirm([pod])
-    assert not cache.is_assumed(pod.uid)

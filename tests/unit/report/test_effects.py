@@ -32,7 +32,7 @@ def slowed(tmp_path_factory: pytest.TempPathFactory) -> Comparison:
         add_table(folder, "run_times", pa.table(pods.assign(t_end_us=facts["t_end_us"], **times)))
         # The first row is about no time at all; the second lasts three times as long as the third.
         t_us = np.array([0, 3 * facts["t_end_us"] // 4, facts["t_end_us"]])
-        rows = {"used_cpu": [9.0, 0.4, 0.8], "used_memory": [9.0, 0.1, 0.1], "overloaded": [9.0, 0.0, 0.2 * slow]}
+        rows = {"used_cpu": [9.0, 0.4, 0.8], "used_memory": [9.0, 0.1, 0.1], "overloaded": [9.0, 0.2 * slow, 0.0]}
         add_table(folder, "usage", pa.table({"t_us": t_us, **rows, "overloaded_nodes": [0, 0, 1]}))
     return compare(open_results(directory))
 
@@ -44,8 +44,9 @@ def test_slowdown_is_over_the_time_alone_and_run_time_over_that_of_the_trace(slo
 
 def test_usage_is_a_mean_over_time(slowed: Comparison) -> None:
     assert slowed.mean("default", "demo", "used", "cpu") == pytest.approx(50)
-    assert slowed.mean("default", "demo", "overloaded_time") == pytest.approx(5)
-    assert slowed.mean("packing", "demo", "overloaded_time") == pytest.approx(7.5)
+    # Overload counts while pods arrive, and the last one arrives during the second row.
+    assert slowed.mean("default", "demo", "overloaded_time") == pytest.approx(20)
+    assert slowed.mean("packing", "demo", "overloaded_time") == pytest.approx(30)
 
 
 def test_the_section_says_it_in_two_sentences(slowed: Comparison) -> None:

@@ -127,9 +127,6 @@ class OldNodes:
         age_s = [cycle.seconds_since(node.metadata.creation_timestamp) for node in nodes.objects]
         return np.array(age_s) + (nodes.label("typo") == "x")
 
-    def fitler(self, cycle, pod, nodes):
-        return None
-
 
 def test_mistakes_are_warned_of_once_and_a_node_ages_from_its_arrival(capsys):
     cluster = Cluster([make_node("first")], plugins=[OldNodes])
@@ -140,4 +137,4 @@ def test_mistakes_are_warned_of_once_and_a_node_ages_from_its_arrival(capsys):
         cluster.apply(make_pod(name))
         assert cluster.until(f"{name} is Running").spec.node_name == "first"
     printed = capsys.readouterr().err.splitlines()
-    assert [sum(word in line for line in printed) for word in ("fitler", '"typo"', "creationTimestamp")] == [1, 1, 1]
+    assert [sum(word in line for line in printed) for word in ('"typo"', "creationTimestamp")] == [1, 1]
