@@ -28,8 +28,7 @@ def signature(value: Any) -> str | None:
 def incompatibilities(released: str, current: str) -> Iterator[str]:
     """Yield the parameters that break a call written for the ``released`` signature."""
     old, new = (text.replace(";", "").split() for text in (released, current))
-    old = [name for name in old if not name.startswith("_")]
     old_order, new_order = (text.partition(";")[0].replace("=", "").split() for text in (released, current))
-    yield from (name for name in old if name not in new and f"{name}=" not in new)
+    yield from (name for name in old if name not in new and f"{name}=" not in new and name[0] != "_")
     yield from (name for name in new if name not in old and not name.endswith(("=", "*")))
     yield from (name for position, name in enumerate(old_order) if new_order[position : position + 1] != [name])
