@@ -69,7 +69,7 @@ def edit(
     ] = None,
     mark_jobs: Annotated[
         list[str] | None,
-        typer.Option(metavar="YAML", help="Constrain jobs: '{share: 10%, node_selector: disk=ssd}'; repeatable."),
+        typer.Option(metavar="YAML", help="Give jobs rules or values: '{share: 10%, deadline: 24h}'; repeatable."),
     ] = None,
     join: Annotated[
         list[str] | None, typer.Option(metavar="TRACE", help="Add the jobs of this trace first; repeatable.")

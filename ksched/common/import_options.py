@@ -57,7 +57,7 @@ IMPORT_OPTIONS = {
         ImportOption("columns", _BY_NAME, "select a column that is not recognized by name", "cpu=COLUMN", "column"),
         ImportOption("node_columns", _BY_NAME, "like `columns`, for the nodes", flag="column", prefix="nodes."),
         ImportOption("usage_columns", _BY_NAME, "like `columns`, for the usage", flag="column", prefix="usage."),
-        ImportOption("units", _BY_NAME, "unit of a column", "memory=GiB", "unit"),
+        ImportOption("units", _BY_NAME, "unit of a column, or time for an own one", "memory=GiB", "unit"),
         ImportOption("node_units", _BY_NAME, "like `units`, for the nodes", flag="unit", prefix="nodes."),
         ImportOption("usage_units", _BY_NAME, "like `units`, for the usage", flag="unit", prefix="usage."),
         ImportOption("time_format", str, "date format, such as '%d.%m.%Y %H:%M'", "FORMAT"),

@@ -14,7 +14,7 @@ from ksched.framework.diagnostics.plugin_values import Scalar
 from ksched.framework.listers import Listers
 from ksched.framework.queue_view import OtherPodsView, QueuedPods, RunningPods
 from ksched.objects import KubeObject, PodSpec
-from ksched.tables import NodeTable, NodeView, PodView, unknown_names
+from ksched.tables import NodeTable, NodeView, PodView, own_columns, unknown_names
 from ksched.tables.arrays import AnyArray
 from ksched.tables.unknown_names import note_optional, note_present
 from ksched.units import SECOND
@@ -178,6 +178,11 @@ class Cycle:
     @now.setter
     def now(self, time_ns: int) -> None:
         self.time_ns = time_ns
+
+    @property
+    def origin_s(self) -> float:
+        """The time that the job table gives for the start of the run, in seconds; for dates, a Unix time."""
+        return own_columns.origin_s()
 
     def seconds_since(self, timestamp: str | None) -> float:
         """Return the age of a timestamp, such as ``node.metadata.creation_timestamp``. None means the run's start."""

@@ -23,6 +23,7 @@ _INPUT_COLUMNS = (
     ("run times by node", "node", "nodes.speed", SPEED_ANNOTATION),
     ("run times by node", "node", "nodes.mips", SPEED_ANNOTATION),
     ("deadlines", "job", "deadline", DEADLINE),
+    ("deadlines", "job", "relative_deadline", DEADLINE),
 )
 """An input, whose column it is, its field in a trace's manifest, and the annotation that ``column`` also reads."""
 

@@ -23,7 +23,7 @@ from ksched.objects.own_cells import node_cell, object_cell
 from ksched.objects.own_cells import node_column_names as node_column_names
 from ksched.tables.arrays import AnyArray
 from ksched.tables.shown import Shown
-from ksched.tables.unknown_names import note_column, note_optional
+from ksched.tables.unknown_names import is_reading_for_the_model, note_column, note_optional
 
 if TYPE_CHECKING:
     from ksched.tables.pod_view import PodView
@@ -39,6 +39,11 @@ class OwnColumns:
     def __init__(self) -> None:
         self.read_of_jobs: set[str] = set()
         """The columns of jobs that anything has read so far."""
+        self.refusals: dict[str, PluginError] = {}
+        """By header, why nothing may read a column of jobs."""
+        self.outcomes: dict[str, PluginError] = {}
+        """Likewise for the columns that only a model may read."""
+        self.origin_s = 0.0
 
     def of_pod(self, pod: PodView, name: str) -> Cell:
         """Return a pod's cell; NaN if it has none."""
@@ -86,15 +91,29 @@ def column_array(cells: Sequence[Cell] | AnyArray, dtype: npt.DTypeLike = object
 
 def pod_cell(pod: PodView, name: str) -> Cell:
     """Return a pod's value in a column."""
+    _note_read(name)
     _shown.value.read_of_jobs.add(name)
-    note_column("job", name)
     return _shown.value.of_pod(pod, name)
 
 
 def job_dtype(name: str) -> npt.DTypeLike:
     """Return the type in which a column of jobs is collected: float64, str or, if that is unknown, ``object``."""
-    note_column("job", name)
+    _note_read(name)
     return _shown.value.job_dtype(name)
+
+
+def _note_read(name: str) -> None:
+    columns = _shown.value
+    if name in columns.refusals:
+        raise columns.refusals[name]
+    if name in columns.outcomes and not is_reading_for_the_model():
+        raise columns.outcomes[name]
+    note_column("job", name)
+
+
+def origin_s() -> float:
+    """Return the time that the user's table gives for the start of the run."""
+    return _shown.value.origin_s
 
 
 def cells_key(pod: PodView, names: Iterable[str] | None = None) -> tuple[str, ...]:

@@ -258,10 +258,10 @@ class PodView:
     def column(self, name: str) -> Any:
         """Return its value in a column of the job table, by the header as written: a float (NaN if empty) or a string.
 
-        A pod from no table gives its label or annotation of that name, and NaN if it has none.
+        Times are seconds on the run's clock. A pod from no table gives its label or annotation of that name, or NaN.
 
         Raises:
-            PluginError: There is no such column, or ksched reads it itself. The message then names its accessor.
+            PluginError: There is no such column, or a policy asks for one that only the job's run shows.
         """
         return pod_cell(self, name)
 

@@ -327,6 +327,11 @@ class ReadingForTheModel:
             noted.run_times_read, noted.columns_read, noted.inputs_read, noted.read_by_user = self._of_policy
 
 
+def is_reading_for_the_model() -> bool:
+    """Return whether the caller is within :class:`ReadingForTheModel`."""
+    return _noted is not None and _noted.run_times_read is _noted.of_models[0]
+
+
 def note_preference(key: str, value: str) -> None:
     """Record that a plugin asked whether a pod prefers a value of a node label."""
     if _noted is not None and _noted.watches_values:

@@ -15,6 +15,7 @@ import pyarrow as pa
 from ksched.cluster.cluster import Cluster
 from ksched.errors import PluginError
 from ksched.objects import Pod
+from ksched.objects.own_cells import undeclared_time
 from ksched.runs.feature import RecordingFeature, Setup
 from ksched.runs.input_names import dropped_columns, pod_keys
 from ksched.runs.pod_rows import PodRowIndex
@@ -34,30 +35,24 @@ from ksched.tables.own_columns import (
 )
 from ksched.tables.unknown_names import UnknownNames, note
 from ksched.traces.kubernetes.recorded import is_cluster
-from ksched.traces.own_columns import columns_annotation, own_columns, stored_name
+from ksched.traces.own_columns import (
+    columns_annotation,
+    flagged,
+    origin_s,
+    own_columns,
+    replayed_columns,
+    stored_name,
+    undeclared_times,
+)
 from ksched.traces.replaying.pod_templates import with_annotations
 from ksched.traces.replaying.replay import Arrival
 
 _ESTIMATE = "pod.estimated_run_s, nodes.run_time(pod) or jobs.estimate_s, which follow the experiment's estimates"
 _ACCESSORS = {
     **dict.fromkeys(("run", "end", "length"), _ESTIMATE),
-    **dict.fromkeys(("job", "task", "pod", "service"), "pod.job or jobs.name"),
-    **dict.fromkeys(("submit", "eligible"), "jobs.submit_s or cycle.queue.waited_s"),
-    **dict.fromkeys(("deadline", "relative_deadline"), "pod.deadline_s or jobs.deadline_s"),
     **dict.fromkeys(("cpu_used", "cpu_peak", "memory_used", "memory_peak"), "pod.usage_history"),
-    **{name: f'pod.request("{name}") or jobs.request("{name}")' for name in ("cpu", "memory")},
-    **{f"{name}_limit": f'pod.limit("{name}")' for name in ("cpu", "memory")},
-    **{name: f"pod.{name} or jobs.{name}" for name in ("user", "tenant", "queue", "model", "priority")},
-    **{name: f"pod.{name}" for name in ("app", "gang_min", "labels", "tolerations", "prefers", "namespace")},
-    "preemptible": "pod.preemptible",
-    **dict.fromkeys(("gpu_model", "node_selector"), "pod.spec"),
-    "disk": 'pod.request("ephemeral-storage")',
-    "gpu": "pod.gpu or jobs.gpus",
-    "pods": "jobs.pods",
-    "time_limit": "pod.requested_run_s or jobs.requested_s",
-    "after": "jobs.graph",
 }
-"""What a plugin reads in place of a column, by the column's meaning."""
+"""What a policy reads in place of an outcome, by the column's meaning."""
 
 
 class TraceColumns(OwnColumns):
@@ -67,16 +62,30 @@ class TraceColumns(OwnColumns):
         super().__init__()
         self._setup = setup
         self._trace = setup.trace()
-        self.of_jobs = own_columns(self._trace.pods)
+        self.of_jobs = replayed_columns(self._trace)
         self.of_nodes = own_columns(self._trace.nodes)
         self._arrays: dict[str, AnyArray] = {}
         self.pods = PodRowIndex()
+        self.origin_s = origin_s(self._trace)
+        self.refusals = {header: undeclared_time(header) for header in undeclared_times(self._trace)}
+        self.outcomes = {header: self._hidden(header) for header in flagged(self._trace.pods, "outcome")}
+
+    def _hidden(self, header: str) -> PluginError:
+        """Make the error for a policy that reads an outcome."""
+        text = f'a plugin reads the column "{header}"'
+        meaning = self._meanings.get(header.casefold())
+        hint = f"read {_ACCESSORS[meaning]}" if meaning in _ACCESSORS else "no policy could know it when it decides"
+        if meaning is None:
+            return PluginError(f"{text}, which shows how a job ran", hint=hint)
+        hint += f"; to keep it as a column of your own, give --column {meaning}="
+        return PluginError(f"{text}, which ksched itself reads as {meaning}", hint=hint)
 
     def annotated(self, arrival: Arrival) -> Arrival:
         """Write the cells into the pods, for clients of the api-server. A template gets those of its first pod."""
         objects = []
+        shown = self.of_jobs.keys() - self.outcomes.keys() - self.refusals.keys()
         for obj, row in zip(arrival.objects, arrival.pod_rows, strict=type(arrival.objects[0]) is Pod):
-            cells = {stored_name(header): column[row].as_py() for header, column in self.of_jobs.items()}
+            cells = {stored_name(header): self.of_jobs[header][row].as_py() for header in sorted(shown)}
             objects.append(with_annotations(obj, columns_annotation(cells)))
         return arrival.with_objects(tuple(objects))
 
@@ -111,11 +120,6 @@ class TraceColumns(OwnColumns):
         known = self._job_names if subject == "job" else self._node_names
         if name in known:
             return
-        if subject == "job" and (meaning := self._meanings.get(name.casefold())):
-            accessor = _ACCESSORS.get(meaning)
-            hint = f"read {accessor}" if accessor else "no policy could know it when it decides"
-            text = f'a plugin reads the column "{name}", which ksched itself reads as {meaning}'
-            raise PluginError(text, hint=f"{hint}; to keep it as a column of your own, give --column {meaning}=")
         remedy = ""
         if name in dropped_columns(self._trace, f"{subject}s"):
             remedy = DROPPED_COLUMN
@@ -200,7 +204,13 @@ class ColumnsFeature(RecordingFeature):
 
     @classmethod
     def run_facts(cls, setup: Setup, cluster: Cluster, missing: UnknownNames) -> dict[str, Any]:
-        return {"columns_read": {subject: sorted(names) for subject, names in sorted(missing.columns_read.items())}}
+        trace = setup.trace()
+        return {
+            "columns_read": {subject: sorted(names) for subject, names in sorted(missing.columns_read.items())},
+            "recognized_columns": flagged(trace.pods, "recognized"),
+            "undeclared_times": undeclared_times(trace),
+            "origin_s": origin_s(trace),
+        }
 
 
 FEATURE = ColumnsFeature

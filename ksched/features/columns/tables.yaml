@@ -1,6 +1,6 @@
 recorded:
   job_columns:
-    row: "One row for each replica, if the job table has own columns. Each is a further column `x_HEADER`."
+    row: "One row for each replica, if the jobs come from a table. Each of its columns is a further column `x_HEADER`."
     columns:
       workload: [string, "The workload, as in `replicas`."]
       replica: [integer, "The replica's number within it."]

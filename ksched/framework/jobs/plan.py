@@ -18,6 +18,7 @@ from ksched.framework.jobs.fitting import fit_job, keep_in_place
 from ksched.framework.jobs.moves import move_jobs
 from ksched.framework.jobs.plan_state import NO_ROWS, Change, PlanState
 from ksched.framework.jobs.search import NO_CAPACITY
+from ksched.tables import own_columns
 from ksched.tables.arrays import FloatArray, IntArray
 from ksched.units import SECOND
 
@@ -32,6 +33,11 @@ class JobPlan(PlanState):
     Attributes:
         now_s: The time in seconds.
     """
+
+    @property
+    def origin_s(self) -> float:
+        """The time that the job table gives for the start of the run, in seconds; for dates, a Unix time."""
+        return own_columns.origin_s()
 
     # -- decisions ------------------------------------------------------------------------------------------
 

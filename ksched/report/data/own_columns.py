@@ -24,18 +24,33 @@ KEYS = {"jobs": ["job"], "replicas": ["workload", "replica"], "pods": ["workload
 
 def own_headers(run: Run, table: str) -> list[str]:
     """List the headers of the own columns that belong beside a result table."""
+    recognized = _of_jobs(run, table, "recognized_columns")
+    return [header for header in stored_headers(run, table) if header not in recognized]
+
+
+def stored_headers(run: Run, table: str) -> list[str]:
+    """List those of :func:`own_headers`, and of the columns to which the import gave a meaning."""
     if table not in KEYS or _source(table) not in run.counts:
         return []
     return [name.removeprefix(PREFIX) for name in run.column_names(_source(table)) if name.startswith(PREFIX)]
 
 
-def own_names(run: Run, table: str, axes: Collection[str]) -> dict[str, str]:
-    """Map the name of each own column beside a result table to its header.
+def headers_for_metrics(run: Run, table: str) -> list[str]:
+    """List the stored headers, without those that may have times on another clock."""
+    undeclared = _of_jobs(run, table, "undeclared_times")
+    return [header for header in stored_headers(run, table) if header not in undeclared]
+
+
+def _of_jobs(run: Run, table: str, fact: str) -> Collection[str]:
+    return () if table == "nodes" else run.facts.get(fact, ())
+
+
+def own_names(run: Run, table: str, headers: Sequence[str], axes: Collection[str]) -> dict[str, str]:
+    """Map the name that each of some columns has beside a result table to its header.
 
     A header that equals a result column or an axis keeps its prefix. The tables of jobs, replicas and pods count as
     one here, so that a column has the same name in all three.
     """
-    headers = own_headers(run, table)
     if not headers:
         return {}
     taken = {*axes, *run.column_names(table)}

@@ -48,7 +48,7 @@ from ksched.report.data.column_arrays import (
     optional_columns,
 )
 from ksched.report.data.job_classes import Names, classify_jobs, positions
-from ksched.report.data.own_columns import KEYS, own_cells, own_names
+from ksched.report.data.own_columns import KEYS, headers_for_metrics, own_cells, own_headers, own_names, stored_headers
 from ksched.report.data.windows import whole_replay
 
 if TYPE_CHECKING:
@@ -401,6 +401,11 @@ class RunTables:
         return counting.own_periods(self)
 
     @property
+    def origin_s(self) -> float:
+        """The time that the job table gives for the start of the run, in seconds; NaN in results before 0.18."""
+        return float(self.run.facts.get("origin_s", "nan"))
+
+    @property
     def duration_us(self) -> int:
         """The total length of :attr:`periods_us`."""
         return sum(end - begin for begin, end in self.periods_us)
@@ -601,7 +606,7 @@ class TablesWithOwnColumns(RunTables):
         return ColumnArrays(self._extended(_stored_name(table), getattr(self.plain, table)))
 
     def _extended(self, table: str, rows: pd.DataFrame) -> pd.DataFrame:
-        names = own_names(self.run, table, self.run.axes)
+        names = own_names(self.run, table, headers_for_metrics(self.run, table), self.run.axes)
         if not names:
             return rows
         cells = own_cells(self.run, table, rows, list(names.values())).rename_columns(list(names))
@@ -792,7 +797,7 @@ class Results:
 
 def _with_own_columns(run: Run, name: str, columns: Sequence[str] | None, axes: Collection[str]) -> pa.Table:
     """Read columns of a run's table, which may include the user's own."""
-    own = own_names(run, name, axes)
+    own = own_names(run, name, (own_headers if columns is None else stored_headers)(run, name), axes)
     if own and columns is not None:
         _check_columns(columns, [*run.column_names(name), *own], f"{run.path}: {name}")
         own = {column: header for column, header in own.items() if column in columns}

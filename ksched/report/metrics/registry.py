@@ -41,6 +41,7 @@ from ksched.common.foreign_code import require_consent
 from ksched.common.nouns import did_you_mean
 from ksched.common.user_frames import guard_exit
 from ksched.errors import InputError, PluginError
+from ksched.objects.own_cells import undeclared_time
 from ksched.question import Replicates, TopicName
 from ksched.report.data.results import RunTables, TablesWithOwnColumns
 from ksched.report.metrics.needs import Need
@@ -172,6 +173,9 @@ class Metric:
         except InputError:
             raise
         except (Exception, SystemExit) as error:
+            for header in run.run.facts.get("undeclared_times", ()):  # the tables lack these
+                if f"'{header}'" in str(error):
+                    raise undeclared_time(header) from None
             raise self._failure(run, f"{type(error).__name__}: {error}") from error
         if any(math.isinf(value) for value in found.values()):
             raise self._failure(run, "it returned an infinite number")

@@ -137,7 +137,7 @@ class TraceEdits(Options):
         "`partition`, `zone`, `rack`, `platform`, `labels`",
     )
     mark_jobs: Annotated[tuple[JobMark, ...], _ONE_OR_SEVERAL] = Field(
-        (), description="labels or constraints for a share of the jobs: `{share: 10%, node_selector: disk=ssd}`"
+        (), description="labels, constraints, deadlines or columns for some jobs: `{share: 10%, deadline: 24h}`"
     )
     prices: Prices = Field(
         default_factory=dict,

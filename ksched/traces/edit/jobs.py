@@ -16,6 +16,7 @@ from ksched.errors import InputError
 from ksched.traces.edit.expression import holds
 from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, keep_pods, moved
 from ksched.traces.kubernetes.queue_lifetimes import with_moved_absences
+from ksched.traces.own_columns import flagged
 from ksched.traces.schema import EndState, Manifest, WorkloadKind
 from ksched.traces.sources import load_trace
 from ksched.traces.trace import Array, Trace, column, valid, with_column, workload_rows
@@ -269,9 +270,18 @@ def _renamed(there: pa.Table, added: pa.Table, trace: str) -> pa.Table:
 
 def _below(first: pa.Table, second: pa.Table) -> pa.Table:
     """Concatenate two tables, unifying dictionaries. An own column that one of them lacks is empty in its rows."""
+    recognized = {*flagged(first, "recognized"), *flagged(second, "recognized")}
     for name in set(first.column_names) & set(second.column_names):
-        if name.startswith(EXTENSION_PREFIX) and first[name].type != second[name].type:
-            header = name.removeprefix(EXTENSION_PREFIX)
+        if not name.startswith(EXTENSION_PREFIX) or first[name].type == second[name].type:
+            continue
+        header = name.removeprefix(EXTENSION_PREFIX)
+        if header not in recognized:
             hint = f"import one of the tables with --drop-column {quoted(header)}"
             raise InputError(f"the column {header} has numbers in one trace and text in the other", hint=hint)
+        first = _as_text(first, name)  # as for a memory of 4 and one of 4Gi
+        second = _as_text(second, name)
     return pa.concat_tables([first, second], promote_options="default").unify_dictionaries()
+
+
+def _as_text(table: pa.Table, name: str) -> pa.Table:
+    return table.set_column(table.schema.get_field_index(name), name, table[name].cast(pa.utf8()))

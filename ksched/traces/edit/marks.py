@@ -1,4 +1,4 @@
-"""Give a share of a trace's nodes labels or taints, and a share of its jobs labels or placement rules."""
+"""Give a share of a trace's nodes labels or taints, and a share of its jobs rules, deadlines or columns."""
 
 from __future__ import annotations
 
@@ -8,17 +8,23 @@ from typing import Any
 
 import numpy as np
 import pyarrow as pa
+import pyarrow.compute as pc
 from pydantic import Field, model_validator
 
 from ksched.common.options import Options
+from ksched.common.times import parse_duration
+from ksched.errors import InputError
 from ksched.objects.node_labels import NODE_LABELS, resolve_label
-from ksched.traces.edit.jobs import matching_jobs, parse_share, random_ranks
+from ksched.traces.build import MAX_US, US_PER_S
+from ksched.traces.edit.jobs import job_table, matching_jobs, parse_share, random_ranks
 from ksched.traces.edit.machines import ALL_NODES, nodes_of_kind
 from ksched.traces.edit.scaling import free_name
 from ksched.traces.edit.tables import Change, Tables
+from ksched.traces.own_columns import flagged, own_columns, stored_name
 from ksched.traces.replaying.pod_metadata import POD_LABELS
 from ksched.traces.schema import CONSTRAINTS, TEMPLATES, ConstraintOp, TableSchema
 from ksched.traces.trace import Array, column, valid, with_column, workload_rows
+from ksched.units import MICROSECOND
 
 _OPERATORS = {
     "In": ConstraintOp.IN,
@@ -61,7 +67,7 @@ class NodeMark(_Mark):
 
 
 class JobMark(_Mark):
-    """Labels, a node selector, preferences and tolerations for the pods of some jobs, in addition to their own."""
+    """Labels and placement rules for some jobs, in addition to their own; a deadline and cells, instead of theirs."""
 
     where: str | None = Field(None, description="the jobs to choose from, as a job filter; default: all")
     node_selector: str | None = Field(None, description="node labels to require: `disk=ssd,zone in (a,b),!spot`")
@@ -69,6 +75,14 @@ class JobMark(_Mark):
         None, description="node labels to prefer: `disk=ssd`, or terms with weights: `disk=ssd:80;zone in (a,b):20`"
     )
     tolerations: str | None = Field(None, description="taints to tolerate: `team=a:NoSchedule,spot`")
+    deadline: str | None = Field(
+        None,
+        coerce_numbers_to_str=True,
+        description="the time from submission to the deadline: `24h`, or a multiple of the run time: `3x`",
+    )
+    columns: dict[str, float | str] | None = Field(
+        None, description="values in own columns: `{weight: 5}`; in a new column, the other jobs have none"
+    )
 
 
 def _drawn(candidates: Array, share: str, seed: list[int]) -> Array:
@@ -135,7 +149,43 @@ def marked_jobs(tables: Tables, mark: JobMark, seed: list[int]) -> Change:
         result |= _extended(result, TEMPLATES, of_pods, tolerating)
     if mark.prefers:
         result = preferring(result, of_pods, mark.prefers)
+    if mark.deadline:
+        result["workloads"] = _with_deadlines(result, chosen, mark.deadline)
+    for header, cell in (mark.columns or {}).items():
+        result["pods"] = _with_cells(result["pods"], of_pods, header, cell)
     return Change(result, f"{chosen.sum():,} of {len(chosen):,} jobs")
+
+
+def _with_deadlines(tables: Tables, chosen: Array, deadline: str) -> pa.Table:
+    """Return the workloads with deadlines for those of a mask. A multiple of an unknown run time gives none."""
+    workloads = tables["workloads"]
+    try:
+        if deadline.endswith("x"):
+            after_us = float(deadline.removesuffix("x")) * job_table(tables)["run"] * US_PER_S
+        else:
+            after_us = np.full(len(workloads), parse_duration(deadline, bare_seconds=True) / MICROSECOND)
+        if (after_us < 0).any() or (after_us > MAX_US).any():
+            raise ValueError(deadline)
+    except ValueError:
+        raise InputError(f"{deadline!r} is not a valid deadline", hint="write 24h, or 3x for three run times") from None
+    is_set = chosen & ~np.isnan(after_us)
+    due = column(workloads, "t_submit") + np.rint(np.nan_to_num(after_us)).astype(np.int64)
+    return with_column(workloads, "deadline", pc.if_else(is_set, due, workloads["deadline"]).combine_chunks())
+
+
+def _with_cells(pods: pa.Table, chosen: Array, header: str, cell: float | str) -> pa.Table:
+    """Write a value into an own column, for the pods of a mask."""
+    if header in flagged(pods, "recognized"):
+        raise InputError(f"the import has read the column {header}, so it is no own one", hint="choose another name")
+    cells = own_columns(pods).get(header)
+    if cells is None:
+        cells = pa.chunked_array([pa.nulls(len(pods), pa.scalar(cell).type)])
+    else:
+        pods = pods.drop_columns(stored_name(header))
+    if cells.type != pa.scalar(cell).type:
+        kind = "text" if isinstance(cell, float) else "numbers"
+        raise InputError(f"the column {header} has {kind}, unlike {cell!r}", hint="choose another name")
+    return pods.append_column(stored_name(header), pc.if_else(chosen, cell, cells))
 
 
 def preferring(tables: Tables, chosen: Array, prefers: str) -> Tables:

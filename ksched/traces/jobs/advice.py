@@ -21,7 +21,7 @@ from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.cells import Clock, amounts, has_units
 from ksched.traces.table_reader.header_words import split_header, words_of
 from ksched.traces.table_reader.priorities import is_priority
-from ksched.traces.table_reader.usual_columns import Taken, assign, column_option, match_words, states_unit
+from ksched.traces.table_reader.usual_columns import Taken, assign, column_option, match_words, stated_unit
 from ksched.traces.table_reader.vocabulary import (
     ALLOCATED,
     CAPACITY,
@@ -279,9 +279,9 @@ def _suitable_unit(rows: TableRows, name: str, key: str) -> str | None:
         return None
     unit = _scaled_unit(name, values)
     if re.search(r"percent|%", key):
-        return "" if states_unit(MEANINGS[name], key) else "%"
+        return "" if stated_unit(MEANINGS[name], key) else "%"
     if "milli" in key:
-        return "" if name == "cpu" or states_unit(MEANINGS[name], key) else "milli"
+        return "" if name == "cpu" or stated_unit(MEANINGS[name], key) else "milli"
     return None if unit == "?" else unit
 
 

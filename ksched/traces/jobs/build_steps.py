@@ -25,9 +25,10 @@ from ksched.traces.jobs.gpu_memory import find_gpu_memory, request_gpu_memory
 from ksched.traces.jobs.identities import named_containers, with_containers, with_identities
 from ksched.traces.jobs.image_columns import with_job_images
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
-from ksched.traces.jobs.kept_columns import kept_job_columns, with_kept
+from ksched.traces.jobs.kept_columns import with_job_columns
 from ksched.traces.jobs.node_list import NodeFit, Proposal, listed_nodes, proposed_nodes, refuse_uncounted_gpus
 from ksched.traces.jobs.node_speeds import on_usable_nodes, with_matrix
+from ksched.traces.jobs.own_times import declared_kinds
 from ksched.traces.jobs.queue_column import settle_queue
 from ksched.traces.jobs.read_steps import ImportOptions, MatchedJobs, MatchedNodes
 from ksched.traces.jobs.row_kinds import ignored_columns
@@ -35,6 +36,7 @@ from ksched.traces.jobs.shared_gpus import request_shared_gpus
 from ksched.traces.jobs.tables import tables_of
 from ksched.traces.jobs.usage_files import read_usage
 from ksched.traces.jobs.usage_windows import joined_samples, peak_usage, usage_table
+from ksched.traces.own_columns import own_columns
 from ksched.traces.schema import Manifest, SourceFile
 from ksched.traces.signals.coverage import with_signal_table
 from ksched.traces.table_reader.cells import Clock, resource_columns, with_unit_of_nodes
@@ -266,9 +268,11 @@ def build_tables(
         tables["usage"] = windows
     if listed is not None and listed.speeds.matrix is not None:
         tables = with_matrix(tables, jobs, listed.speeds.matrix)
-    kept = kept_job_columns(matched.table, jobs.rows, jobs.taken, options.dropped_columns)
-    tables["pods"] = with_kept(tables["pods"], kept, jobs.row)
-    return BuiltTables(with_signal_table(tables, nodes.constants), fit, list(usage_notes), tuple(kept))
+    if options.infers:
+        declared = declared_kinds(jobs.rows, options.own_units)
+        tables["pods"] = with_job_columns(tables["pods"], jobs, matched.table, options.drop_columns, declared)
+    kept = tuple(own_columns(tables["pods"]))
+    return BuiltTables(with_signal_table(tables, nodes.constants), fit, list(usage_notes), kept)
 
 
 def first_rows(

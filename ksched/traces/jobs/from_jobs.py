@@ -20,6 +20,7 @@ from ksched.traces.jobs.edges import read_edges
 from ksched.traces.jobs.import_notes import import_notes
 from ksched.traces.jobs.kept_columns import check_dropped
 from ksched.traces.jobs.node_list import Proposal
+from ksched.traces.jobs.own_times import DECLARATIONS
 from ksched.traces.jobs.read_steps import ImportOptions, match_columns, read_job_table, read_node_table, separate_sheets
 from ksched.traces.table_reader.cells import Clock
 from ksched.traces.table_reader.table_files import Table
@@ -57,7 +58,7 @@ def from_jobs(
 
     Without arrival times, all jobs are submitted at once. If run times are missing too, no pod ever ends.
 
-    Columns without a meaning are kept for plugins and metrics, as are all columns of the nodes.
+    The columns of both tables are kept for plugins, models and metrics.
     The manifest records how each column was read (``readings``, ``notes``) and which rows were changed or dropped.
 
     Args:
@@ -67,7 +68,8 @@ def from_jobs(
             that the jobs nearly fill.
         name: The trace's name; by default the file's.
         columns: Columns that are not recognized by name, such as ``{"cpu": "plan_cpu"}``; "" ignores a meaning.
-        units: Units of columns, such as ``{"memory": "GiB"}``.
+        units: Units of columns, such as ``{"memory": "GiB"}``. For an own column, "time" puts it on the run's clock,
+            and "number" or "text" keeps it as it is written.
         node_columns: Like ``columns``, for the nodes.
         node_units: Like ``units``, for the nodes.
         usage: A table with a row for each pod and time, or a list of such tables. Pods are matched by name.
@@ -107,6 +109,8 @@ def from_jobs(
     if isinstance(nodes, Proposal):
         proposal = nodes
         nodes = None
+    own_units = {header: unit for header, unit in (units or {}).items() if unit.casefold() in DECLARATIONS}
+    units = {meaning: unit for meaning, unit in (units or {}).items() if meaning not in own_units}
     options = ImportOptions(
         name=name,
         node_columns=node_columns or {},
@@ -119,6 +123,7 @@ def from_jobs(
         preempt=preempt,
         drop_faulty=drop_faulty,
         drop_columns=(drop_columns,) if isinstance(drop_columns, str) else tuple(drop_columns),
+        own_units=own_units,
         manifest=manifest or {},
         proposal=proposal,
     )
@@ -126,7 +131,7 @@ def from_jobs(
     clock = Clock(time_format, timezone, strict=options.infers)
 
     jobs, nodes = separate_sheets(jobs, nodes)
-    table = read_job_table(jobs, columns or {}, units or {}, options)
+    table = read_job_table(jobs, columns or {}, units, options)
     del jobs  # free the source of a large table
     listed = read_node_table(nodes, run_times, table.table, options)
     matched = match_columns(table, usage, read_edges(edges, bandwidth, decimal), clock, options)

@@ -148,6 +148,16 @@ class JobRows:
             return np.zeros(len(self.rows), dtype=np.int64), np.zeros(len(self.rows), dtype=bool)
         return self.clock.read(self.rows, self.taken[name])
 
+    def written_times(self, name: str) -> tuple[Array, Array]:
+        """Return what :meth:`time` does, without parsing the usual columns again."""
+        if name == "submit":
+            return self.submitted + self.zero, np.ones(len(self.rows), dtype=bool)
+        if name == "start":
+            return self.start + self.zero, self.started
+        if name == "end":
+            return self.end + self.zero, self.ended
+        return self.time(name)
+
     def _number(self, name: str, default: int | Array) -> Array:
         if name not in self.taken:
             return np.full(len(self.rows), default)

@@ -11,19 +11,25 @@ import pyarrow.compute as pc
 
 from ksched.common.csv_files import column_key
 from ksched.common.nouns import did_you_mean
+from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.objects.validation.names import label_value, qualified_name
+from ksched.traces.build import US_PER_S
+from ksched.traces.jobs.job_rows import JobRows
+from ksched.traces.jobs.own_times import follows_submissions, own_times
 from ksched.traces.jobs.placement import parsed
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.own_columns import stored_name
+from ksched.traces.own_columns import TABLE_ZERO, Flag, flag_name, stored_name
 from ksched.traces.rows import Array, TableRows, cell_text, matches
 from ksched.traces.table_reader.usual_columns import Taken, is_alias
-from ksched.traces.table_reader.vocabulary import IMAGE_MEANINGS
+from ksched.traces.table_reader.vocabulary import IMAGE_MEANINGS, USED
 
 EVERY_COLUMN = "*"
 _ALSO_KEPT = (*IMAGE_MEANINGS, "gpu_memory", "role", "successors")
-"""The meanings that plugins have no other accessor for."""
+"""The meanings whose columns count as own ones, since plugins have no other accessor for them."""
+_OUTCOMES = ("run", "length", "start", "end", "state", "event", "node", *USED)
+"""The meanings whose values only a job's run shows."""
 _OF_NODES = "nodes."
 _IDENTIFIER = r"^[-+]?(0\d+|\d{16,})$"
 """Digits that a float would change."""
@@ -32,22 +38,56 @@ Kept = dict[str, pa.Array]
 """Cells by header."""
 
 
-def kept_job_columns(table: InputTable, rows: TableRows, taken: Mapping[str, Taken], dropped: Collection[str]) -> Kept:
-    """Read the columns without a meaning, and a few with one. One of the others has the true run time."""
+def with_job_columns(
+    pods: pa.Table, jobs: JobRows, table: InputTable, dropped: Collection[str], declared: Mapping[str, str]
+) -> pa.Table:
+    """Append the columns of a job table to its pods. ``declared`` says by key which own ones have times."""
+    rows = jobs.rows
+    pods = pods.append_column(TABLE_ZERO, pa.repeat(pa.scalar(-jobs.zero, pa.duration("us")), len(pods)))
     if table.consumed:  # the log of a batch system may hold commands and paths
-        return {}
-    hidden = {name: column for name, column in taken.items() if name not in _ALSO_KEPT}
-    if "after" in hidden and not is_alias(hidden["after"].column, hidden["after"].meaning):
-        del hidden["after"]  # plugins may read a column such as `parents`
-    return _read(rows, ignored_columns(table, hidden), dropped)
+        return pods
+    own = _own_keys(table, jobs.taken)
+    times = {column_key(column.column): name for name, column in jobs.taken.items() if column.meaning.kind == "time"}
+    outcomes = table.outcomes | {column_key(jobs.taken[name].column) for name in _OUTCOMES if name in jobs.taken}
+    for key in _kept_keys(rows, (key for key in rows.names if key in own or key in table.written), dropped):
+        header = rows.names[key]
+        flags: list[Flag] = []
+        if key in own:
+            read = own_times(jobs, key, declared.get(key))
+        else:
+            flags += ["recognized", "outcome"] if key in outcomes else ["recognized"]
+            read = jobs.written_times(times[key]) if key in times else None
+        if read is None:
+            cells = _cells(rows, key)
+        else:
+            cells = pa.array(read[0] / US_PER_S, mask=~read[1])
+            flags.append("time")
+        if flags == ["time"]:
+            rows.note(header, f"times, in seconds on the run's clock; --unit {quoted(f'{header}=text')} keeps them")
+        if not flags and key not in declared and follows_submissions(jobs, key, cells):
+            flags.append("undeclared")
+        pods = with_kept(pods, {header: cells}, jobs.row)
+        for flag in flags:
+            pods = pods.append_column(flag_name(flag, header), pa.repeat(True, len(pods)))
+    return pods
+
+
+def _own_keys(table: InputTable, taken: Mapping[str, Taken]) -> list[str]:
+    """List the columns without a meaning, and a few with one."""
+    known = {name: column for name, column in taken.items() if name not in _ALSO_KEPT}
+    if "after" in known and not is_alias(known["after"].column, known["after"].meaning):
+        del known["after"]  # such as `parents`
+    return ignored_columns(table, known)
 
 
 def kept_node_columns(table: InputTable, dropped: Collection[str]) -> Kept:
     """Read all columns of a node table."""
     if table.consumed:
         return {}
-    written = [key for key in table.rows.names if key not in table.counted]
-    return _read(table.rows, written, [name.removeprefix(_OF_NODES) for name in dropped])
+    rows = table.rows
+    written = [key for key in rows.names if key not in table.counted]
+    keys = _kept_keys(rows, written, [name.removeprefix(_OF_NODES) for name in dropped])
+    return {rows.names[key]: _cells(rows, key) for key in keys}
 
 
 def check_dropped(
@@ -68,12 +108,11 @@ def check_dropped(
             raise InputError(f"the column {name!r} is read as {meaning}", where=jobs.where, hint=hint)
 
 
-def _read(rows: TableRows, keys: Iterable[str], dropped: Collection[str]) -> Kept:
+def _kept_keys(rows: TableRows, keys: Iterable[str], dropped: Collection[str]) -> list[str]:
     if EVERY_COLUMN in dropped:
-        return {}
+        return []
     left_out = {"", *rows.conflicting, *map(column_key, dropped)}
-    quiet = replace(rows, notes={})
-    return {rows.names[key]: _cells(quiet, key) for key in keys if key in rows and key not in left_out}
+    return [key for key in keys if key not in left_out]
 
 
 def _cells(rows: TableRows, key: str) -> pa.Array:
@@ -82,7 +121,7 @@ def _cells(rows: TableRows, key: str) -> pa.Array:
     is_boolean = pa.types.is_boolean(rows.columns[key].type)  # a file would have text in its place
     if not is_boolean and not (rows.is_text(key) and _stays_text(text)):
         try:
-            numbers = rows.numbers(key)
+            numbers = replace(rows, notes={}).numbers(key)
         except InputError:
             pass
         else:

@@ -249,6 +249,7 @@ def divide_time_products(table: InputTable, taken: dict[str, Taken], ignored: Co
         table.rows = table.rows.with_columns({column: pa.array(means, from_pandas=True)})
         taken[name] = Taken(MEANINGS[name], column, _PLAIN_UNITS[resource])
         table.counted.add(key)
+        table.outcomes.add(key)
         rows.note(key, "divided by the time from the row's start to its end")
 
 

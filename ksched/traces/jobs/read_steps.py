@@ -56,6 +56,7 @@ class ImportOptions:
     preempt: bool | None
     drop_faulty: bool
     drop_columns: tuple[str, ...]
+    own_units: Mapping[str, str]
     manifest: Mapping[str, Any]
     proposal: Proposal | None = None
 
@@ -134,7 +135,7 @@ def read_job_table(
 ) -> ReadJobTable:
     """Read a job table, and translate it if a known system wrote it."""
     rows = rows_of(jobs, _job_headers(), called="jobs", decimal=options.decimal)
-    table = InputTable(rows.without_labelled_totals(), dict(columns), dict(units))
+    table = InputTable(rows.without_labelled_totals(), dict(columns), dict(units), written=set(rows.names))
     if not options.infers:
         return ReadJobTable(table, is_slurm=False)
     if is_sacct(table.rows):

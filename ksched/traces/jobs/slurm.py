@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import product
@@ -59,6 +59,10 @@ class InputTable:
     consumed: set[str] = field(default_factory=set)
     totals: set[str] = field(default_factory=set)
     counted: set[str] = field(default_factory=set)
+    written: Collection[str] = ()
+    """The columns of a job table as it was read, without those that the import adds."""
+    outcomes: set[str] = field(default_factory=set)
+    """Those of ``counted`` that show how long a job ran."""
     samples: pd.DataFrame | None = None
     """The usage in rows that were joined, with the ``origin`` of the row that stands for them."""
     containers: pd.DataFrame | None = None

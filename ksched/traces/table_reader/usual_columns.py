@@ -108,12 +108,8 @@ def counts_nodes(pods: Taken) -> bool:
     return re.search("node|machine|(?<!min)host", _letters(column_key(pods.column))) is not None  # MinHosts are slots
 
 
-def states_unit(meaning: Meaning, column: str) -> bool:
-    """Return whether a column's name has a unit of this meaning."""
-    return _stated_unit(meaning, column) is not None
-
-
-def _stated_unit(meaning: Meaning, column: str) -> str | None:
+def stated_unit(meaning: Meaning, column: str) -> str | None:
+    """Return the unit of this meaning that a column's name has, if any."""
     match = match_words(column, meaning)
     if match is not None and match.unit:
         return match.unit
@@ -227,7 +223,7 @@ def assign(
                 raise InputError(f"there is no column {column!r}", where=rows.where, hint=hint)
             if known[name] not in FOUND_BY_CONTEXT:  # a pod may be its own service, and a request its own limit
                 free.pop(column_key(column), None)
-            taken[name] = Taken(known[name], column, _stated_unit(known[name], column))
+            taken[name] = Taken(known[name], column, stated_unit(known[name], column))
     for find, (name, meaning) in product(_FINDERS, known.items()):
         if meaning in FOUND_BY_CONTEXT or name in columns or name in taken:
             continue

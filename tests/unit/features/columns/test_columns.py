@@ -250,8 +250,7 @@ class Reading:
     ("subject", "header", "message"),
     [
         ("job", "run", "which ksched itself reads as run\n  read pod.estimated_run_s"),
-        ("job", "mem_gb", r'read pod.request\("memory"\)'),
-        ("job", "Weight", 'did you mean "weight"\\? jobs have: Data Site, weight'),
+        ("job", "Weight", 'did you mean "weight"\\? jobs have: Data Site, cpu, job, mem_gb, run, submit, weight'),
         ("job", "site", "the nodes have it: write nodes.column"),
         ("node", "weight", "nodes have: CPU Type, cpu, mem_gb, name, site, tier, zone; the jobs have it"),
     ],
