@@ -45,6 +45,7 @@ from ksched.runs.feature import Feature, Setup, feature_classes
 from ksched.runs.input_names import inputs_read, trace_names
 from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.jobs.rejection import without_rejected
+from ksched.runs.recording.idle_end import until
 from ksched.runs.recording.plugin_effects import count_effects, effects_table, idle_plugins, sampled_share
 from ksched.runs.recording.pod_slots import slot_warnings
 from ksched.runs.recording.probes import PROBES
@@ -454,13 +455,18 @@ class Simulation:
         ``close`` releases the cluster first, so that its objects and the tables are never in memory together.
         """
         facts = {key: value for key, value in self._feature_facts().items() if value}
+        stopped_ns = self.cluster.kernel.now
         self._driver.finish()
+        has_idled = self.cluster.kernel.now < stopped_ns
+        end_us = self._driver.end_ns // 1000
         self.copy.flush()
         optional: dict[str, pa.Table] = {}
         features = list(self.cluster.features)
         with self.showing_features():
             for feature in features:
                 optional |= feature.tables(self._driver.end_ns)
+        if has_idled:
+            optional = {name: until(table, end_us) for name, table in optional.items()}
         if self._mode == "timestamp" and (submitters := submitter_table(self.trace)) is not None:
             optional["submitters"] = submitters
         if self._mode == "timestamp" and (recorded := recorded_schedule(self.trace)) is not None:
@@ -485,6 +491,8 @@ class Simulation:
             del self._driver.replay
             release_trace(self.trace)
         tables = self.recorder.tables(renamed_jobs, can_end=self._mode == "timestamp")
+        if has_idled:
+            tables |= {name: until(tables[name], end_us) for name in ("pods", "nodes", "samples")}
         tables["nodes"] = _with_pools(tables["nodes"], pools)
         pods: pa.Table = tables.pop("pods")
         with self.copy.resumed(), _showing(features):  # a user's model may run
@@ -499,7 +507,7 @@ class Simulation:
         audit(tables, submitted=self._driver.arrived_replicas, nominal_speed=nominal_speed, kubelets=kubelets)
         return RunOutput(
             tables=tables | optional,
-            t_end_us=self._driver.end_ns // 1000,
+            t_end_us=end_us,
             pending_time_meaningful=self._mode == "timestamp",
             notes=self._driver.notes(),
             records=(*of_kind("pod-slots", warnings, Rank.DECISIVE), *self._limit_warnings(tables["replicas"])),

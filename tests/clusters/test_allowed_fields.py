@@ -271,5 +271,5 @@ def test_commands_answer_from_a_snapshot_as_from_the_full_dump(tmp_path, monkeyp
             printed("explain", "-f", path.name, "--pod", pod)
             for pod in ("shop/db-0", "shop/web-7c9-0", "shop/llm-7c9-0")
         ]
-        answers.append([text.partition("report:")[0] for text in texts])
+        answers.append([text.partition("figures as")[0] for text in texts])
     assert answers[0] == answers[1]

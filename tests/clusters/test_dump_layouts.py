@@ -129,7 +129,7 @@ def test_commands_answer_alike_for_a_folder_its_files_and_a_pipe(tmp_path, monke
         monkeypatch.chdir(tmp_path / str(number))
         result = CliRunner().invoke(app, [*command, *map(str, sources)], input=stream())
         assert result.exit_code == 0, result.exception
-        answers.add(result.stdout.partition("report:")[0])
+        answers.add(result.stdout.partition("figures as")[0])
     (answer,) = answers
     assert "3" in answer
 

@@ -237,7 +237,7 @@ def test_a_combination_replays_the_drawn_jobs(cli, seed, route, replicates):  # 
     assert done.code == 0, done.err
 
     runs = ksched.open_results("out").finished
-    assert len({run.seed for run in runs}) == replicates
+    assert len({run.axes["seed"] for run in runs}) == replicates
     for run in runs:
         path = f"jobs{run.axes['seed']}.csv" if replicates > 1 else "jobs1.csv"
         tables = drawn[path]

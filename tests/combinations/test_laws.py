@@ -129,7 +129,8 @@ def test_the_first_sentence_has_the_sign_of_the_plain_means(seed):
 def test_one_period_explains_the_imbalance_of_all_policies(seed):
     comparison = study(seed)
     for runs in paired_runs(comparison):
-        times = instants(runs)
+        last_arrival = next(iter(runs.values())).table("jobs")["t_submit_us"].max()
+        times = np.unique(np.minimum(instants(runs), last_arrival))
         for run in runs.values():
             by_hand = np.average(100 * shares_at(run, times).std(axis=1)[:-1], weights=np.diff(times))
             assert reported(comparison, run, "imbalance_mean", "cpu") == pytest.approx(by_hand, abs=1e-3)
@@ -269,4 +270,5 @@ def test_a_policy_that_idles_nodes_does_not_win_the_automatic_metric(seed):
     row = comparison.frame.query("metric == 'nodes_in_use_mean'").iloc[0]
     has_queue = comparison.mean("FirstNodes", workload, "job_wait_mean") > 0
     assert row["diff"] < 0 or not has_queue
-    assert row["comparable"] != has_queue
+    slowdowns = [comparison.mean(name, workload, "slowdown_mean") for name in ("FirstNodes", comparison.baseline)]
+    assert row["comparable"] == (slowdowns[0] <= 1.05 * slowdowns[1])

@@ -19,7 +19,6 @@ from ksched.runs.feature import Feature, Setup
 from ksched.runs.recording.columns import NEVER, numbers
 from ksched.runs.recording.pod_log import Ints, PodLog
 from ksched.runs.recording.recorder import Recorder
-from ksched.runs.recording.samples import up_to_last
 from ksched.tables.unknown_names import UnknownNames
 
 if TYPE_CHECKING:
@@ -111,7 +110,7 @@ class LoadLog:
 
     def to_arrow(self) -> pa.Table:
         kinds = {name: pa.float64() if name.startswith("etcd_write_") else pa.int64() for name in self._rows[0]}
-        return up_to_last(pa.Table.from_pylist(self._rows, schema=pa.schema(kinds)))
+        return pa.Table.from_pylist(self._rows, schema=pa.schema(kinds))
 
 
 class StartupLog:

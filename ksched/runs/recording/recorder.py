@@ -27,7 +27,7 @@ from ksched.runs.recording.node_log import NodeLog
 from ksched.runs.recording.pod_log import Ints, PodLog
 from ksched.runs.recording.probes import Probe, probe_table
 from ksched.runs.recording.request_rate import RequestRate
-from ksched.runs.recording.samples import GPU, RESOURCES, Shape, StateSampler, up_to_last
+from ksched.runs.recording.samples import GPU, RESOURCES, Shape, StateSampler
 from ksched.tables import NodeTable
 from ksched.traces import Trace
 from ksched.traces.edit.resampling import undrawn_names
@@ -222,7 +222,7 @@ class Recorder:
         tables = {
             "pods": self.pods.to_arrow(self.nodes.versions, original_names, can_end=can_end),
             "nodes": self._final_nodes,
-            "samples": up_to_last(self.samples.to_arrow(demand)),
+            "samples": self.samples.to_arrow(demand),
             **{name: probe_table(probe, self._probed, demand[:, GPU]) for name, probe in self._probes.items()},
         }
         if self.keeps_decisions:

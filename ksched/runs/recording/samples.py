@@ -12,7 +12,6 @@ from typing import NamedTuple
 
 import numpy as np
 import numpy.typing as npt
-import pyarrow as pa
 
 from ksched.framework.decide.columns import Watermark
 from ksched.objects import CPU, EPHEMERAL_STORAGE, MEMORY
@@ -263,9 +262,3 @@ class _ShapeColumns:
         too_few = (devices_free[:, :, None] >= self._millis).sum(axis=0) < self._counts
         unfit: npt.NDArray[np.bool_] = too_few | ~self._allowed[models]
         return unfit
-
-
-def up_to_last(samples: pa.Table) -> pa.Table:
-    """Drop the samples that are later than the last one: those of the wait after which an idle run was ended."""
-    times = samples["t_us"].to_numpy()
-    return samples.filter(times <= times[-1]) if len(times) else samples
