@@ -215,7 +215,7 @@ def _print_import(manifests: Mapping[Path, Manifest], store: ResultStore, *, ver
 
 
 def _digest(trace: Trace) -> str:
-    text = trace.content_hash + trace.manifest.model_dump_json()
+    text = trace.content_hash + trace.source_hash + trace.manifest.model_dump_json()
     return hashlib.sha256(text.encode()).hexdigest()[:12]
 
 

@@ -279,7 +279,12 @@ def _layout(head: Sequence[str], known: Collection[str], *, exact: bool) -> tupl
     best, found = (SEPARATORS[0], 0), (0, 0, False)
     for separator in marked[1] if marked else SEPARATORS:
         is_below_header = False
+        header_width = 0
         for above, row in enumerate(_reader(head, separator)):
+            if len(row) == header_width and any(map(is_value, row)):  # data, even if a cell is a column's name
+                continue
+            if len(row) > 2 and all(row) and not any(map(is_value, row)):
+                header_width = len(row)
             names = set(map(column_key.__wrapped__, set(row)))  # cells would only fill its cache
             if len(row) > 1 and not column_key(row[0]) and all(row[1:]) and not is_below_header:
                 names.add(ROW_NAMES)
@@ -309,9 +314,8 @@ def _header(row: Sequence[str], required: Sequence[str], where: str) -> list[str
     counts = Counter(keys)
     for key, name in zip(keys, row, strict=True):
         if key and counts[key] > 1:
-            if 4 * sum(bool(re.match(r"\s*-?\d", cell)) for cell in row) > len(row):
-                hint = "add a first line that names the columns"
-                raise InputError("has no header: its first line holds numbers or dates", where=where, hint=hint)
+            if 4 * sum(map(is_value, row)) > len(row):
+                raise missing_header(row, where)
             raise InputError(f"column {name.strip()} appears twice", where=where)
     return keys
 
@@ -320,8 +324,24 @@ def refuse_values_as_header(names: Iterable[str], where: str, example: str = "")
     """Raise InputError if some name of a column is a number or a size. For tables that are of no use as they are."""
     names = list(names)
     if any(re.search(r"(^|\s)\d[\d.,]*[a-zA-Z]{0,3}($|\s)", name) for name in names):
-        hint = "add a first line that names the columns" + (f", such as {example}" if example else "")
-        raise InputError(f"has no header: its first line holds values ({', '.join(names):.80})", where=where, hint=hint)
+        raise missing_header(names, where, example)
+
+
+def missing_header(cells: Iterable[str], where: str, example: str = "") -> InputError:
+    """Make the error for a first line that is a row of data."""
+    hint = "add a first line that names the columns" + (f", such as {example}" if example else "")
+    return InputError(f"has no header: its first line holds values ({', '.join(cells):.80})", where=where, hint=hint)
+
+
+def is_value(cell: str) -> bool:
+    """Return whether a cell begins like a number, a size or a date."""
+    return re.match(r"\s*[-+]?[.,]?\d", cell) is not None
+
+
+def is_numbering(cells: Iterable[str]) -> bool:
+    """Return whether some cells are the header 0, 1, 2 ..., which pandas writes for columns without names."""
+    filled = [cell.strip() for cell in cells if cell.strip()]
+    return len(filled) > 1 and filled == [str(number) for number in range(len(filled))]
 
 
 def _stripped(cells: pa.Array) -> pa.Array:

@@ -8,6 +8,9 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from ksched.common.shell import quoted
+from ksched.errors import PluginError
+
 
 class ImportOption(NamedTuple):
     """A keyword of ``from_jobs``, which is also a key of a trace in an experiment file.
@@ -79,3 +82,10 @@ CLUSTER_OPTIONS = (
     *("time_format", "timezone", "decimal", "drop_faulty", "drop_columns"),
 )
 """Those that describe the cluster, or how its tables are read. They apply to any workload, and not only to a table."""
+
+
+def undeclared_time(header: str) -> PluginError:
+    """Make the error for code that reads a column of which nobody has said whether it has times."""
+    text = f'the column "{header}" follows the submission times, which this run has on another clock than the table'
+    as_time, as_number = (quoted(f"{header}={kind}") for kind in ("time", "number"))
+    return PluginError(text, hint=f"give --unit {as_time} to move it with its job, or --unit {as_number} to keep it")

@@ -143,7 +143,7 @@ class Inputs(PolicyInputs):
         return str(self._store(f"{name}-{sha256(content)[:DIGEST_LENGTH]}.parquet", content))
 
     def _store_trace(self, trace: Trace) -> str:
-        digest = sha256(trace.content_hash + trace.manifest.model_dump_json())[:DIGEST_LENGTH]
+        digest = sha256(trace.content_hash + trace.source_hash + trace.manifest.model_dump_json())[:DIGEST_LENGTH]
         folder = self._path(digest) / (Path(trace.name).name.strip(".") or "trace")
         if not folder.exists():
             traces.write_trace(compacted(trace), folder)

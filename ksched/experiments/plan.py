@@ -406,7 +406,7 @@ class _Resolver:
         if (workload.replicate or {}).get("kind") == TABLE and "faults" in cluster.features:
             seed = self.workloads.table_seed(trace.source)  # so that each table meets other failures
         if (key, seed) not in self._run_ids:
-            trace_hash = trace.content_hash + trace.dates
+            trace_hash = trace.content_hash + trace.source_hash + trace.dates
             identity = run_identity(config=config, trace_hash=trace_hash, plugin_hashes=hashes, seed=seed)
             self._run_ids[key, seed] = run_id(identity)
         return RunSpec(
@@ -421,6 +421,7 @@ class _Resolver:
                 "mode": replay["mode"],
                 "synthetic": trace.synthetic,
                 **trace.assumed,
+                **({"source_hash": trace.source_hash} if trace.source_hash else {}),
             },
             trace_source=trace.source,
             trace_edits=trace.edits,

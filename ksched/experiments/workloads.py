@@ -137,6 +137,7 @@ class TraceSummary:
     """Whether it is a Kubernetes cluster at one moment."""
     default_estimates: Estimates | None = None
     question_traits: TraceTraits = field(default_factory=TraceTraits)
+    source_hash: str = ""
     has_recorded_nodes: bool = False
     origin: str = ""
     """See :attr:`ksched.traces.named.named_workloads.NamedWorkload.origin`."""
@@ -396,6 +397,7 @@ class Workloads:
             trace.manifest.importer == "ksched.traces.generate",  # unlike its settings, this survives edits
             trace.manifest.columns,
             trace.manifest.import_records(),
+            source_hash=trace.source_hash,
             pods=trace.pods.num_rows,
             is_dump=trace.manifest.importer == "ksched.traces.formats.kubectl",
             default_estimates=default_estimates(trace),

@@ -8,9 +8,7 @@ import re
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
 
-from ksched.common.shell import quoted
 from ksched.common.signals import BY_NODE
-from ksched.errors import PluginError
 from ksched.objects.core.node import Node
 from ksched.objects.node_labels import resolve_label
 from ksched.objects.wellknown import COLUMNS_ANNOTATION
@@ -80,10 +78,3 @@ def series_key(node: Node, column: str) -> str:
     if not column:
         return ""
     return node.name if column == BY_NODE else node_text(node, column)
-
-
-def undeclared_time(header: str) -> PluginError:
-    """Make the error for code that reads a column of which nobody has said whether it has times."""
-    text = f'the column "{header}" follows the submission times, which this run has on another clock than the table'
-    as_time, as_number = (quoted(f"{header}={kind}") for kind in ("time", "number"))
-    return PluginError(text, hint=f"give --unit {as_time} to move it with its job, or --unit {as_number} to keep it")

@@ -100,13 +100,13 @@ def trace_of(spec: RunSpec) -> Trace:
     if _kept and (kept := _kept.get((spec.trace_source, spec.trace_edits, window))) is not None:
         return kept
     content_hash = spec.trace["content_hash"] if window is None else window.whole_hash
-    whole = _load(spec.trace_source, spec.trace_edits, spec.data, content_hash)
+    whole = _load(spec.trace_source, spec.trace_edits, spec.data, content_hash, spec.trace.get("source_hash"))
     return whole if window is None else _cut(spec.trace_source, spec.trace_edits, whole, window)
 
 
 @lru_cache(maxsize=1)
-def _load(source: str, edits: str, data: Path | None, content_hash: str) -> Trace:
-    """Build a trace. ``content_hash`` only keys the cache, so that a rewritten trace is read again."""
+def _load(source: str, edits: str, data: Path | None, content_hash: str, source_hash: str | None) -> Trace:
+    """Build a trace. The hashes only key the cache, so that a rewritten trace is read again."""
     # Drop results cached for the previous trace: a sweep has many traces.
     forget_results()
     _cut.cache_clear()

@@ -1,8 +1,7 @@
 """The columns of a user's tables in a trace: ``x_HEADER`` in ``pods`` and ``nodes``, of floats or strings.
 
-In ``pods``, a boolean column ``x_(FLAG) HEADER`` says more about a column. Flags are kept by row, so that they
-survive every edit and join. A time stays in seconds on the table's own clock. Only the zero of that clock,
-:data:`TABLE_ZERO`, moves with a pod.
+``pods`` has further ones, each of a :data:`Kind`. They are in its rows, so they survive every edit and join. A time
+stays in seconds on the table's own clock. Only the zero of that clock, :data:`TABLE_ZERO`, moves with a pod.
 """
 
 from __future__ import annotations
@@ -18,12 +17,13 @@ from ksched.objects.wellknown import COLUMNS_ANNOTATION
 from ksched.traces.build import US_PER_S
 from ksched.traces.times import first_submission, start_unix_us
 from ksched.traces.trace import Array, Trace, column, valid
-from ksched.traces.validate import EXTENSION_PREFIX
+from ksched.traces.validate import EXTENSION_PREFIX, SOURCE_PREFIX
 
-Flag = Literal["recognized", "outcome", "time", "undeclared"]
-"""The import gave it a meaning; only a pod's run shows its value; it has times; it may have, but nothing says so."""
-TABLE_ZERO = f"{EXTENSION_PREFIX}(zero)"
-"""For each pod, the time 0 of its table on the trace's clock, as a duration."""
+Kind = Literal["recognized", "outcome", "time", "undeclared"]
+"""The cells of a column to which the import gave a meaning; of one whose values only a run shows; the seconds of a
+column of times; and whether a cell may be a time, although nothing says so."""
+TABLE_ZERO = f"{SOURCE_PREFIX}zero"
+"""For each pod, the time 0 of its table on the trace's clock (us)."""
 
 
 def stored_name(header: str) -> str:
@@ -31,28 +31,22 @@ def stored_name(header: str) -> str:
     return EXTENSION_PREFIX + header
 
 
-def flag_name(flag: Flag, header: str) -> str:
-    """Return the name of the column that flags another."""
-    return stored_name(f"({flag}) {header}")
+def name_of(kind: Kind, header: str) -> str:
+    """Return the name of a further column."""
+    return f"{SOURCE_PREFIX}{kind} {header}"
 
 
-def flagged(table: pa.Table, flag: Flag) -> list[str]:
-    """List the headers that have a flag."""
-    prefix = flag_name(flag, "")
-    return [name.removeprefix(prefix) for name in table.column_names if name.startswith(prefix)]
+def columns_of(table: pa.Table, kind: Kind) -> dict[str, pa.ChunkedArray]:
+    """Return the further columns of one kind by their headers."""
+    prefix = name_of(kind, "")
+    return {name.removeprefix(prefix): table[name] for name in table.column_names if name.startswith(prefix)}
 
 
 def own_columns(table: pa.Table) -> dict[str, pa.ChunkedArray]:
-    """Return the stored columns to which the import gave no meaning."""
-    recognized = flagged(table, "recognized")
-    return {header: cells for header, cells in stored_columns(table).items() if header not in recognized}
-
-
-def stored_columns(table: pa.Table) -> dict[str, pa.ChunkedArray]:
-    """Return the user's columns by their headers, as float64 or strings. Other types are left out."""
+    """Return a table's own columns by their headers, as float64 or strings. Other types are left out."""
     columns = {}
     for name in table.column_names:
-        if not name.startswith(EXTENSION_PREFIX):
+        if not name.startswith(EXTENSION_PREFIX) or name.startswith(SOURCE_PREFIX):
             continue
         cells = table[name]
         header = name.removeprefix(EXTENSION_PREFIX)
@@ -63,32 +57,29 @@ def stored_columns(table: pa.Table) -> dict[str, pa.ChunkedArray]:
     return columns
 
 
+def job_columns(pods: pa.Table) -> dict[str, pa.ChunkedArray]:
+    """Return all columns of the job table, with times on its own clock."""
+    return columns_of(pods, "recognized") | own_columns(pods) | columns_of(pods, "outcome") | columns_of(pods, "time")
+
+
 def replayed_columns(trace: Trace) -> dict[str, pa.ChunkedArray]:
-    """Return the stored columns of the pods, with their times in seconds on the clock of a replay."""
-    columns = stored_columns(trace.pods)
-    for header in flagged(trace.pods, "time"):
-        if not pa.types.is_floating(columns[header].type):  # a joined trace has text under this header
-            continue
-        written_us = np.rint(columns[header].to_numpy() * US_PER_S)
-        moved_us = written_us + _shifts_us(trace, "time", header)
+    """Return all columns of the job table, with times in seconds on the clock of a replay."""
+    columns = job_columns(trace.pods)
+    for header, seconds in columns_of(trace.pods, "time").items():
+        moved_us = np.rint(seconds.to_numpy() * US_PER_S) + _shifts_us(trace)
         columns[header] = pa.chunked_array([pa.array(moved_us / US_PER_S, from_pandas=True)])
     return columns
 
 
 def undeclared_times(trace: Trace) -> list[str]:
     """List the columns that may have times, and would then differ on the clock of a replay."""
-    return [header for header in flagged(trace.pods, "undeclared") if _shifts_us(trace, "undeclared", header).any()]
+    doubtful = columns_of(trace.pods, "undeclared")
+    return [header for header, rows in doubtful.items() if _shifts_us(trace)[np.asarray(rows.is_valid())].any()]
 
 
-def _shifts_us(trace: Trace, flag: Flag, header: str) -> Array:
-    """Return what a replay adds to the times of each flagged row; 0 for other rows."""
-    is_flagged = column(trace.pods, flag_name(flag, header), False)
-    return np.where(is_flagged, table_zeros(trace.pods) - first_submission(trace), 0)
-
-
-def table_zeros(pods: pa.Table) -> Array:
-    """Read :data:`TABLE_ZERO` in microseconds."""
-    return np.asarray(pods[TABLE_ZERO].cast(pa.int64()).fill_null(0).to_numpy())
+def _shifts_us(trace: Trace) -> Array:
+    """Return what a replay adds to the times in each pod's row of its table."""
+    return np.asarray(column(trace.pods, TABLE_ZERO) - first_submission(trace))
 
 
 def origin_s(trace: Trace) -> float:
@@ -97,7 +88,7 @@ def origin_s(trace: Trace) -> float:
     if TABLE_ZERO in pods.column_names and pods.num_rows:
         first = int(column(pods, "t_submit").argmin())
         if valid(pods, TABLE_ZERO)[first]:
-            return (first_submission(trace) - int(table_zeros(pods)[first])) / US_PER_S
+            return -int(_shifts_us(trace)[first]) / US_PER_S
     return (start_unix_us(trace) or first_submission(trace)) / US_PER_S
 
 

@@ -12,7 +12,16 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ksched.common.csv_files import TextTable, column_key, read_text, refuse_values_as_header
+from ksched.common.csv_files import (
+    HEADER_WITHIN,
+    TextTable,
+    column_key,
+    is_numbering,
+    is_value,
+    missing_header,
+    read_text,
+    refuse_values_as_header,
+)
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.traces.schema import SourceFile
@@ -31,6 +40,8 @@ _DECIMAL = {
 TOTALS = re.compile(
     r"(grand |sub)?(totals?|sum|average|mean)|(gesamt|zwischen)?summe|gesamt|mittelwert|somme|totale|suma|合计|总计"
 )
+_NO_NAMES = ("unknown", "unlimited", *MISSING)
+"""What a row of data may have in place of a number."""
 
 
 @dataclass(frozen=True)
@@ -97,6 +108,18 @@ class TableRows:
         """Raise InputError if several different columns have this name."""
         if column_key(name) in self.conflicting:
             raise InputError(f"column {name} occurs twice", where=self.where, hint="drop or rename one")
+
+    def check_header(self, example: str) -> None:
+        """Refuse a header that is a row of data: it has numbers or dates, and names no column of such values."""
+        names = list(self.names.values())
+        if not any(map(is_value, names)) or is_numbering(names):
+            return
+        for key, name in self.names.items():
+            cells = [cell for cell in _as_text(self.columns[key][:HEADER_WITHIN]).to_pylist() if cell]
+            is_name = not is_value(name) and name.casefold() not in _NO_NAMES
+            if is_name and 2 * sum(map(is_value, cells)) > len(cells):
+                return
+        raise missing_header(names, self.where, example)
 
     def note(self, name: str, text: str | WarningRecord) -> None:
         """Record an inference about a column."""

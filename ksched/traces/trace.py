@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Callable, Mapping
-from functools import lru_cache, wraps
+from functools import cached_property, lru_cache, wraps
 from pathlib import Path
 from typing import Any, TypeVar, cast
 
@@ -21,7 +21,7 @@ from ksched.common.ownership import OwnFiles, entry_names, visible_entries
 from ksched.errors import InputError
 from ksched.traces.migrations import migrated_manifest
 from ksched.traces.schema import REQUIRED, TABLES, Manifest, TableSchema
-from ksched.traces.validate import check_references, conform
+from ksched.traces.validate import SOURCE_PREFIX, check_references, conform
 
 MANIFEST = "manifest.json"
 _LONG_TABLE = 50_000
@@ -129,6 +129,13 @@ class Trace:
             self._tables = loaded
             pa.default_memory_pool().release_unused()
         return self._hash
+
+    @cached_property
+    def source_hash(self) -> str:
+        """A hash of the job table as it was written, which a user's code may read; empty if it has none."""
+        names = [name for name in self.pods.column_names if name.startswith(SOURCE_PREFIX)]
+        columns = self.pods.select(names).rename_columns([name.removeprefix(SOURCE_PREFIX) for name in names])
+        return content_hash({"pods": columns}) if names else ""
 
     def _required(self, name: str) -> pa.Table:
         table = self.table(name)
@@ -372,7 +379,7 @@ def content_hash(tables: Mapping[str, pa.Table]) -> str:
         digest.update(f"\0table {name} {table.num_rows}".encode())
         for field in sorted(table.column_names):
             array = table.column(field)
-            if array.null_count < table.num_rows:
+            if array.null_count < table.num_rows and not field.startswith(SOURCE_PREFIX):
                 digest.update(f"\0column {field}".encode())
                 # Combining would copy a single chunk.
                 _hash_array(digest, array.chunk(0) if array.num_chunks == 1 else array.combine_chunks())

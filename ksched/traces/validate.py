@@ -17,6 +17,8 @@ from ksched.traces.build import first_failure
 from ksched.traces.schema import Column, TableSchema
 
 EXTENSION_PREFIX = "x_"
+SOURCE_PREFIX = f"{EXTENSION_PREFIX}(source) "
+"""Precedes the columns that repeat a job table as it was written. They are no part of the trace's content."""
 PANDAS_INDEX = re.compile(r"__index_level_\d+__|level_\d+|index|Unnamed: \d+")
 """The column names under which pandas saves an index."""
 _REFERENCES = {"workload_id": "workloads", "node_id": "nodes", "constraint_set": "constraints", "spec_ref": "templates"}

@@ -106,7 +106,7 @@ def _replica(run: Observed, job: Job, index: int) -> dict:
         "t_create_us": pods[0]["t_create_us"] if pods else None,
         "t_start_us": start,
         "t_end_us": end,
-        "wait_s": None if state == "rejected" else (until - submit - held) / US,
+        "wait_s": None if run.is_rejected(job) else (until - submit - held) / US,
         "nominal_s": job.run_times[index],
         "restarts": len(pods[1:]),
         "preemptions": sum(pod["outcome"] == "preempted" for pod in pods),

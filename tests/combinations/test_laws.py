@@ -17,6 +17,7 @@ import yaml
 import ksched
 from ksched.common.files import scratch_folder
 from ksched.report.answer.grid_estimates import GridEstimates
+from ksched.report.data.counting import state_periods
 from ksched.traces import write_trace
 from tests.combinations.features import draw_scenario
 from tests.combinations.scenario import Job
@@ -129,8 +130,10 @@ def test_the_first_sentence_has_the_sign_of_the_plain_means(seed):
 def test_one_period_explains_the_imbalance_of_all_policies(seed):
     comparison = study(seed)
     for runs in paired_runs(comparison):
-        last_arrival = next(iter(runs.values())).table("jobs")["t_submit_us"].max()
-        times = np.unique(np.minimum(instants(runs), last_arrival))
+        # Which period that is, is tested with the nodes in use.
+        (periods,) = {tuple(state_periods(comparison.tables(run))) for run in runs.values()}
+        ((begin_us, end_us),) = periods
+        times = np.unique(np.clip([*instants(runs), end_us], begin_us, end_us))
         for run in runs.values():
             by_hand = np.average(100 * shares_at(run, times).std(axis=1)[:-1], weights=np.diff(times))
             assert reported(comparison, run, "imbalance_mean", "cpu") == pytest.approx(by_hand, abs=1e-3)

@@ -26,8 +26,8 @@ axes:
   how:
     target: replay
     values:
-      time: {mode: timestamp}
-      fill: {mode: inflate, resource: cpu, ratio: 1.2}
+      time: {mode: timestamp, decisions: counted}
+      fill: {mode: inflate, resource: cpu, ratio: 1.2, decisions: counted}
   net:
     target: cluster
     values:

@@ -13,9 +13,9 @@ import numpy.typing as npt
 import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
+from ksched.common.import_options import undeclared_time
 from ksched.errors import PluginError
 from ksched.objects import Pod
-from ksched.objects.own_cells import undeclared_time
 from ksched.runs.feature import RecordingFeature, Setup
 from ksched.runs.input_names import dropped_columns, pod_keys
 from ksched.runs.pod_rows import PodRowIndex
@@ -37,7 +37,8 @@ from ksched.tables.unknown_names import UnknownNames, note
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.own_columns import (
     columns_annotation,
-    flagged,
+    columns_of,
+    job_columns,
     origin_s,
     own_columns,
     replayed_columns,
@@ -68,7 +69,7 @@ class TraceColumns(OwnColumns):
         self.pods = PodRowIndex()
         self.origin_s = origin_s(self._trace)
         self.refusals = {header: undeclared_time(header) for header in undeclared_times(self._trace)}
-        self.outcomes = {header: self._hidden(header) for header in flagged(self._trace.pods, "outcome")}
+        self.outcomes = {header: self._hidden(header) for header in columns_of(self._trace.pods, "outcome")}
 
     def _hidden(self, header: str) -> PluginError:
         """Make the error for a policy that reads an outcome."""
@@ -207,7 +208,7 @@ class ColumnsFeature(RecordingFeature):
         trace = setup.trace()
         return {
             "columns_read": {subject: sorted(names) for subject, names in sorted(missing.columns_read.items())},
-            "recognized_columns": flagged(trace.pods, "recognized"),
+            "recognized_columns": sorted(job_columns(trace.pods).keys() - own_columns(trace.pods).keys()),
             "undeclared_times": undeclared_times(trace),
             "origin_s": origin_s(trace),
         }

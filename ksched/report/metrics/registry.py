@@ -38,10 +38,10 @@ from pandas.api.types import is_list_like
 from ksched.common import features
 from ksched.common.entry_points import installed, is_shipped_module
 from ksched.common.foreign_code import require_consent
+from ksched.common.import_options import undeclared_time
 from ksched.common.nouns import did_you_mean
 from ksched.common.user_frames import guard_exit
 from ksched.errors import InputError, PluginError
-from ksched.objects.own_cells import undeclared_time
 from ksched.question import Replicates, TopicName
 from ksched.report.data.results import RunTables, TablesWithOwnColumns
 from ksched.report.metrics.needs import Need

@@ -212,7 +212,7 @@ def edit_trace(trace: Trace, edits: TraceEdits, *, data: Path | None = None) -> 
     # Each plan and each replicate asks for the same join, also with copies of its files, so the last one is kept.
     options = edits.model_dump_json(exclude={"cluster": {"nodes", "signals"}} | dict.fromkeys(_OF_REPLICATES, True))
     contents = ((file.name, file_sha256(file)) for file in files)
-    key = (trace.content_hash, trace.manifest.model_dump_json(), options, *contents)
+    key = (trace.content_hash, trace.source_hash, trace.manifest.model_dump_json(), options, *contents)
     if key not in _last_join:
         _last_join.clear()
         _last_join[key] = _apply_edits(trace, edits.model_copy(update={"cell": None, "draw": None}), data)

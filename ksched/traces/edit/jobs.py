@@ -16,12 +16,11 @@ from ksched.errors import InputError
 from ksched.traces.edit.expression import holds
 from ksched.traces.edit.tables import POD_TIMES, WORKLOAD_TIMES, Change, Tables, keep_pods, moved
 from ksched.traces.kubernetes.queue_lifetimes import with_moved_absences
-from ksched.traces.own_columns import flagged
 from ksched.traces.schema import EndState, Manifest, WorkloadKind
 from ksched.traces.sources import load_trace
 from ksched.traces.trace import Array, Trace, column, valid, with_column, workload_rows
 from ksched.traces.usage_windows import concatenated, copy_windows
-from ksched.traces.validate import EXTENSION_PREFIX
+from ksched.traces.validate import EXTENSION_PREFIX, SOURCE_PREFIX
 
 MAX_NAMED = 10
 
@@ -270,12 +269,11 @@ def _renamed(there: pa.Table, added: pa.Table, trace: str) -> pa.Table:
 
 def _below(first: pa.Table, second: pa.Table) -> pa.Table:
     """Concatenate two tables, unifying dictionaries. An own column that one of them lacks is empty in its rows."""
-    recognized = {*flagged(first, "recognized"), *flagged(second, "recognized")}
     for name in set(first.column_names) & set(second.column_names):
         if not name.startswith(EXTENSION_PREFIX) or first[name].type == second[name].type:
             continue
-        header = name.removeprefix(EXTENSION_PREFIX)
-        if header not in recognized:
+        if not name.startswith(SOURCE_PREFIX):
+            header = name.removeprefix(EXTENSION_PREFIX)
             hint = f"import one of the tables with --drop-column {quoted(header)}"
             raise InputError(f"the column {header} has numbers in one trace and text in the other", hint=hint)
         first = _as_text(first, name)  # as for a memory of 4 and one of 4Gi

@@ -20,7 +20,7 @@ from ksched.traces.edit.jobs import job_table, matching_jobs, parse_share, rando
 from ksched.traces.edit.machines import ALL_NODES, nodes_of_kind
 from ksched.traces.edit.scaling import free_name
 from ksched.traces.edit.tables import Change, Tables
-from ksched.traces.own_columns import flagged, own_columns, stored_name
+from ksched.traces.own_columns import columns_of, job_columns, own_columns, stored_name
 from ksched.traces.replaying.pod_metadata import POD_LABELS
 from ksched.traces.schema import CONSTRAINTS, TEMPLATES, ConstraintOp, TableSchema
 from ksched.traces.trace import Array, column, valid, with_column, workload_rows
@@ -175,8 +175,10 @@ def _with_deadlines(tables: Tables, chosen: Array, deadline: str) -> pa.Table:
 
 def _with_cells(pods: pa.Table, chosen: Array, header: str, cell: float | str) -> pa.Table:
     """Write a value into an own column, for the pods of a mask."""
-    if header in flagged(pods, "recognized"):
-        raise InputError(f"the import has read the column {header}, so it is no own one", hint="choose another name")
+    if header in columns_of(pods, "time") or header in job_columns(pods).keys() - own_columns(pods).keys():
+        raise InputError(
+            f"the import has read the column {header}, so a mark cannot set it", hint="choose another name"
+        )
     cells = own_columns(pods).get(header)
     if cells is None:
         cells = pa.chunked_array([pa.nulls(len(pods), pa.scalar(cell).type)])

@@ -19,7 +19,7 @@ from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.traces.edit.daemons import with_past_versions
 from ksched.traces.kubernetes.queue_lifetimes import with_moved_absences
-from ksched.traces.own_columns import TABLE_ZERO, table_zeros
+from ksched.traces.own_columns import TABLE_ZERO
 from ksched.traces.schema import Manifest, Quality, WorkloadKind
 from ksched.traces.times import ENDLESS as ENDLESS
 from ksched.traces.times import recorded_stays, services
@@ -71,7 +71,7 @@ def moved(table: pa.Table, names: tuple[str, ...], by: Array | int) -> pa.Table:
     The times in the user's own columns move too, also to before 0.
     """
     if TABLE_ZERO in table.column_names:
-        table = with_column(table, TABLE_ZERO, pa.array(table_zeros(table) + by, mask=~valid(table, TABLE_ZERO)))
+        table = with_column(table, TABLE_ZERO, pa.array(column(table, TABLE_ZERO) + by, mask=~valid(table, TABLE_ZERO)))
     for name in names:
         there = valid(table, name)
         if there.any():

@@ -13,7 +13,7 @@ import numpy as np
 import pandas as pd
 import pyarrow as pa
 
-from ksched.common.csv_files import column_key
+from ksched.common.csv_files import column_key, is_numbering
 from ksched.common.files import opened
 from ksched.errors import InputError
 from ksched.traces.formats import TraceFormat, found_files
@@ -148,8 +148,9 @@ def is_number(cell: str) -> bool:
 
 
 def is_header(line: str) -> bool:
-    """Return whether a line of a CSV file has no number."""
-    return "," in line and not any(map(is_number, line.split(",")))
+    """Return whether a line of a CSV file has no number, or only those of its columns."""
+    cells = line.split(",")
+    return len(cells) > 1 and (is_numbering(cells) or not any(map(is_number, cells)))
 
 
 def beside(path: Path, *names: str) -> Path:

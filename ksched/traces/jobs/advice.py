@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import replace
 
 import numpy as np
@@ -17,6 +18,7 @@ from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.consistency import without_placeholders
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows
+from ksched.traces.jobs.usage_amounts import AmbiguousUsage
 from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.cells import Clock, amounts, has_units
 from ksched.traces.table_reader.header_words import split_header, words_of
@@ -154,6 +156,8 @@ def offer_submission(rows: TableRows, ignored: Collection[str]) -> str | None:
 def missing_submission(rows: TableRows, taken: Mapping[str, Taken], ignored: Collection[str]) -> InputError:
     """Build the error for a table that has neither a submission time nor a start."""
     hint = offer_submission(rows, ignored)
+    if hint is not None and taken.keys().isdisjoint(("end", "sampled", *USED)):
+        hint += "; to submit all jobs at once, give --column submit="
     if hint is None:
         remedies = []
         if "sampled" in taken:
@@ -429,3 +433,19 @@ def _limit_is_usage(jobs: JobRows) -> Iterator[WarningRecord]:
             text = f"{jobs.taken['time_limit'].column} is read as the time limit, but is a multiple of each run time"
             text += "; if it is the time used, give --column time_limit="
             yield WarningRecord("limit-is-run-time", text, jobs.taken["time_limit"].column, Rank.DECISIVE)
+
+
+@contextmanager
+def offering_requests(rows: TableRows, ignored: Collection[str]) -> Iterator[None]:
+    """Add to the refusal of usage without requests how to read those from one of the ``ignored`` columns."""
+    try:
+        yield
+    except AmbiguousUsage as error:
+        if (name := error.lacked_request) is None:
+            raise
+        offer = _offer(name, rows, ignored) or f"if a column has it, give --column {name}=COLUMN"
+        raise InputError(
+            error.message,
+            where=error.where,
+            hint=f"no column is read as the request of {name}; {offer}; or {error.hint}",
+        ) from None

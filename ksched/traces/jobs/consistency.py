@@ -1,13 +1,12 @@
 """Resolve the units and meanings of a job table's columns from its redundancy.
 
-A run time is end minus start, a job stays within its limit, and only a total grows with the job's nodes. Each function
-notes the interpretation that the table implies, or raises an error that names the option to set.
+A run time is end minus start, and a job stays within its limit. Each function notes the interpretation that the table
+implies, or raises an error that names the option to set.
 """
 
 from __future__ import annotations
 
-import re
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from typing import NamedTuple
@@ -20,8 +19,7 @@ from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.cells import amounts, duration_readings
-from ksched.traces.table_reader.sacct_syntax import is_tres
-from ksched.traces.table_reader.usual_columns import Taken, counts_nodes
+from ksched.traces.table_reader.usual_columns import Taken
 from ksched.traces.table_reader.vocabulary import UNITS
 
 _UNSET = (2**31 - 1, 2**32 - 2, 2**32 - 1)
@@ -31,9 +29,6 @@ _STILL_RUNNING = rf"{_NEVER}|open|running|ongoing|active"
 _OPEN_ENDS = {"end": _STILL_RUNNING, "run": _STILL_RUNNING, "deadline": _NEVER, "relative_deadline": _NEVER}
 """By column, the words which say that a job outlives the trace, or has no deadline."""
 _NEGATIVE = (-1, -99, -999, -9999)
-_LARGEST_NODE = {"cpu": 1024_000.0, "memory": 2.0**46, "gpu": 16.0}
-"""Millicores, bytes and GPUs that no node is assumed to exceed if there is no node list."""
-_TOTAL_OPTIONS = "--total cpu --total memory --total gpu for totals, or --total none"
 
 
 class Recorded(NamedTuple):
@@ -190,114 +185,3 @@ def with_limit_unit(rows: TableRows, taken: Taken, run: Array, run_unit: str | N
     if unit is not None:
         rows.note(taken.column, f"unit {unit}, as the run times show; {taken.unit_hint('UNIT')} if that is wrong")
     return replace(taken, unit=unit)
-
-
-def is_gres(rows: TableRows, taken: Taken) -> bool:
-    """Return whether a column has requests in Slurm's form ``gpu:N``, which counts per node."""
-    key = column_key(taken.column)
-    if taken.meaning.name != "gpu" or re.search("alloc|total|used|per_?(task|job)", key) or is_tres(rows, key):
-        return False
-    return key == "gres" or bool(matches(rows.text(key), r"\bgpu:").any())
-
-
-def find_totals(
-    rows: TableRows,
-    taken: Mapping[str, Taken],
-    count: Array,
-    largest: Mapping[str, float],
-    *,
-    counts_tasks: bool = False,
-) -> set[str]:
-    """Return the requests that are totals over the nodes or tasks of a job, and note the reading.
-
-    Args:
-        rows: The jobs.
-        taken: Their columns.
-        count: Each row's number of nodes or tasks.
-        largest: The most of each resource that a node has; empty without a node list.
-        counts_tasks: Whether the table counts tasks as Slurm does, whose other requests are per node by default.
-
-    Raises:
-        InputError: Some rows of a column can only be totals, and others cannot be; or no column shows either.
-    """
-    if "pods" not in taken or not (counts_nodes(taken["pods"]) or "tasks" in column_key(taken["pods"].column)):
-        return set()
-    votes, constant = {}, set()
-    for name in filter(taken.__contains__, _LARGEST_NODE):
-        if taken[name].per or is_gres(rows, taken[name]):
-            continue
-        values = amounts(replace(rows, notes={}), taken[name])[0]
-        if len(asked := values[(count > 1) & (values > 0)]):
-            votes[name] = _is_total(rows, taken[name], values, count, largest.get(name) or _LARGEST_NODE[name])
-            sizes = np.unique(count[(count > 1) & (values > 0)])
-            if votes[name] is None and name != "memory" and np.ptp(asked) == 0 and len(sizes) > 1:
-                constant.add(name)
-    if not any(votes.values()):  # one amount at every size suggests a request per node, but yields to other columns
-        votes |= dict.fromkeys(constant, False)
-    usual = next((vote for vote in votes.values() if vote is not None), None)
-    if usual is None and any(
-        re.match(r"(.*\.)?n[cg]pus$|num_cores_", column_key(taken[name].column)) for name in votes
-    ):
-        usual = True  # PBS and Slurm define these as totals
-    if usual is None and counts_tasks:
-        usual = False
-    over = taken["pods"].column
-    if votes and usual is None:
-        columns = " and ".join(taken[name].column for name in votes)
-        text = f"{columns} may be the total of a job, or the request of each of its {over}"
-        options = " ".join(f"--total {name}" for name in votes)
-        raise InputError(text, where=rows.where, hint=f"give {options} for totals, or --total none")
-    for name, vote in votes.items():
-        if vote is None and name in constant:
-            text = f"read as {'totals' if usual else 'per node'} like the other requests, although it is equal"
-            rows.warn(taken[name].column, "totals", f"{text} for any number of {over}; --total names the totals")
-        elif vote is False and any(votes.values()) and not re.search("per_|ppn", column_key(taken[name].column)):
-            text = f"read as the request of each of the {over}, although other requests are totals"
-            rows.warn(taken[name].column, "totals", f"{text}; give {_TOTAL_OPTIONS}")
-        elif usual if vote is None else vote:
-            rows.note(taken[name].column, f"read as totals over {over}; give --total none if that is wrong")
-        else:
-            text = f"read as the request of each of the {over}; name the totals with --total if that is wrong"
-            rows.note(taken[name].column, text)
-    return {name for name, vote in votes.items() if (usual if vote is None else vote)}
-
-
-def warn_of_other_totals(
-    rows: TableRows, taken: Mapping[str, Taken], count: Array, largest: Mapping[str, float], given: Collection[str]
-) -> None:
-    """Warn of requests that look like totals, but are not among the ``given`` ones."""
-    with suppress(InputError):
-        for name in sorted(find_totals(replace(rows, notes={}), taken, count, largest) - {*given}):
-            text = f"looks like totals, but is read per pod, as --total does not name it; add --total {name}"
-            rows.warn(taken[name].column, "totals", text)
-
-
-def _is_total(rows: TableRows, taken: Taken, values: Array, count: Array, node: float) -> bool | None:
-    """Decide whether one request is a total; None if the table does not show it."""
-    name, key = taken.meaning.name, column_key(taken.column)
-    if re.search("per_|ppn|total", key):
-        return "total" in key
-    if is_tres(rows, key):
-        return True
-    several = (count > 1) & (values > 0)
-    alone = values[(count == 1) & (values > 0)].max(initial=0)
-    asked, pods = values[several], count[several]
-    whole = asked / (1000 if name == "cpu" else 1)
-    too_large = (asked > node) & (asked / pods <= node)
-    too_small = (whole < pods) & (name != "memory")
-    if too_large.any() and too_small.any():
-        places = np.flatnonzero(several)
-        text = f"is too large for one node, but too small for a total at {rows.place(int(places[too_small.argmax()]))}"
-        raise rows.fault(int(places[too_large.argmax()]), taken.column, text, f"give {_TOTAL_OPTIONS}")
-    if too_large.any():
-        return True
-    divisible = 1.0 if name == "memory" else float((whole % pods == 0).mean())
-    if too_small.any() or divisible < 0.5:
-        return False
-    sizes = len(np.unique(pods))
-    if sizes < 2:
-        return None
-    growth = np.polyfit(np.log(pods), np.log(asked), 1)[0]  # 1 for totals over equal nodes, 0 for amounts per node
-    if growth > 0.5 and divisible >= 0.8 and (asked.max() > alone >= np.median(asked / pods) if alone else sizes > 2):
-        return True
-    return None

@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from ksched.common.warning_record import WarningRecord
+from ksched.traces.jobs.advice import offering_requests
 from ksched.traces.jobs.build_steps import (
     build_nodes,
     build_tables,
@@ -22,6 +23,7 @@ from ksched.traces.jobs.kept_columns import check_dropped
 from ksched.traces.jobs.node_list import Proposal
 from ksched.traces.jobs.own_times import DECLARATIONS
 from ksched.traces.jobs.read_steps import ImportOptions, match_columns, read_job_table, read_node_table, separate_sheets
+from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.table_reader.cells import Clock
 from ksched.traces.table_reader.table_files import Table
 from ksched.traces.trace import Trace
@@ -88,7 +90,7 @@ def from_jobs(
         decimal: The decimal mark, ``point`` or ``comma``. By default it is inferred per column.
         gangs: Start the pods of a job together. Always true if a column counts a job's nodes.
         totals: Requests ("gpu", "cpu" ...) that are divided among the pods of a row, or "none". By default requests
-            are per pod, unless a column counts nodes or tasks and the table shows that they are totals.
+            are per pod, unless the table shows that they are totals.
         preempt: Whether higher priorities preempt. By default they only order the queue if the table comes from a
             batch system, or has start times but no evictions.
         drop_faulty: Drop and count invalid rows, such as an end before the start, and dependencies on missing jobs.
@@ -136,8 +138,9 @@ def from_jobs(
     listed = read_node_table(nodes, run_times, table.table, options)
     matched = match_columns(table, usage, read_edges(edges, bandwidth, decimal), clock, options)
     check_dropped(options.drop_columns, matched.rows, matched.taken, None if listed is None else listed.table.rows)
-    converted = convert_jobs(matched, listed, clock, options)
-    measured = collect_samples(converted, matched)
+    with offering_requests(matched.rows, ignored_columns(matched.table, matched.taken)):
+        converted = convert_jobs(matched, listed, clock, options)
+        measured = collect_samples(converted, matched)
     machines = build_nodes(converted, listed, measured, options)
     if listed is not None and listed.speeds.is_derived:
         listed, machines = settle_reference_speed(converted, matched, listed, machines, measured, options)

@@ -65,7 +65,8 @@ def request_gpu_memory(jobs: JobRows, nodes: MatchedNodes | None) -> None:
     is_bare = jobs.taken["gpu_memory"].unit is None and not has_units(jobs.rows, column)
     asked, jobs.taken["gpu_memory"] = amounts(jobs.rows, jobs.taken["gpu_memory"])
     jobs.rows.refuse(asked < 0, column, "is negative")
-    asked = np.nan_to_num(asked)
+    jobs.changed((asked > 0) & (jobs.gpu == 0), f"{column} of jobs with 0 GPUs: left out")
+    asked = np.where(jobs.gpu == 0, 0, np.nan_to_num(asked))
     if is_bare:
         _check_assumed_unit(jobs, asked[asked > 0] > sizes.max())
 

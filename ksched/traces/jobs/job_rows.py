@@ -18,6 +18,7 @@ from ksched.traces.build import MAX_US, US_PER_S
 from ksched.traces.jobs import consistency
 from ksched.traces.jobs.coded_columns import decoded
 from ksched.traces.jobs.task_counts import Tasks
+from ksched.traces.jobs.totals import find_totals, stated_totals, warn_of_other_totals
 from ksched.traces.jobs.usage_amounts import read_measures
 from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.schema import UNKNOWN_RUN, EndState, Quality
@@ -100,9 +101,12 @@ class JobRows:
         self.pods = np.where(unequal, 1, self.pods)
         unsettled = {name: column for name, column in taken.items() if name not in tasks.totals}
         if clock.strict and not totals:
-            totals = consistency.find_totals(rows, unsettled, self.pods, largest, counts_tasks=bool(tasks.column))
-        elif clock.strict and "none" not in totals and not {"cpu", "memory", "gpu"} & unsettled.keys() <= {*totals}:
-            consistency.warn_of_other_totals(rows, unsettled, self.pods, largest, totals)
+            totals = find_totals(rows, unsettled, self.pods, largest, counts_tasks=bool(tasks.column))
+        elif clock.strict and "none" not in totals:
+            stated = stated_totals(rows, unsettled, self.pods)
+            totals = {*totals, *filter(stated.get, stated)}
+            if not {"cpu", "memory", "gpu"} & unsettled.keys() <= totals:
+                warn_of_other_totals(rows, unsettled, self.pods, largest, totals)
         self.totals = {*totals, *tasks.totals}
         self.total: dict[str, Array] = {}
         """The undivided amounts of the requests in ``totals``."""
@@ -112,6 +116,7 @@ class JobRows:
         self.memory = self._requests("memory")
         self.disk = self._requests("disk")
         self.gpu = self._requests("gpu")
+        self._has_odd_gpus = self._whole_gpus(hosts)
         self.measures = self._measures()
         """The usage and limits per pod, by meaning."""
         if clock.strict and "time_limit" in taken:
@@ -138,6 +143,11 @@ class JobRows:
     def per_pod(self, name: str, values: Array) -> Array:
         """Expand a request from rows to pods."""
         amounts = values[self.row]
+        if name == "gpu" and name in self.total and self._has_odd_gpus.any():
+            # Each pod has the rounded share, except the last ones, so that they add up to the total.
+            position = np.arange(len(self.row)) - np.searchsorted(self.row, self.row)
+            gets_less = self._has_odd_gpus[self.row] & (position >= (self.total[name] % self.pods)[self.row])
+            amounts = amounts - gets_less
         for row, shares in self.uneven.items():
             first = np.searchsorted(self.row, row)
             amounts[first : first + self.pods[row]] = np.where(np.isnan(values[row]), values[row], shares[name])
@@ -182,12 +192,19 @@ class JobRows:
             values = values * self.rows.numbers(self.tasks.column)
         if name not in self.totals:
             return values
-        self.total[name], shares = values, values / self.pods
-        uneven = (values == np.trunc(values)) & (shares != np.trunc(shares))
-        if name == "gpu" and uneven.any():
-            self.changes["GPUs do not divide evenly over the pods: rounded up"] = int(uneven.sum())
-            return np.where(uneven, np.ceil(shares), shares)
-        return shares
+        self.total[name] = values
+        return values / self.pods
+
+    def _whole_gpus(self, is_host: Array) -> Array:
+        """Round up the shares of totals that cannot be shares of one GPU. Mark the rows whose pods then differ."""
+        total = self.total.get("gpu", self.gpu)
+        is_odd = (total % 1 == 0) & (self.gpu % 1 > 0) & ((self.gpu > 1) | self.one_per_node | (not self.clock.strict))
+        self.gpu = np.where(is_odd, np.ceil(self.gpu), self.gpu)
+        # A published trace keeps its equal pods, and so does a job with a row for each node.
+        stays_equal = is_odd & (is_host | (not self.clock.strict))
+        if stays_equal.any():
+            self.changed(stays_equal, "GPUs do not divide evenly over the pods: rounded up")
+        return np.asarray(is_odd & ~stays_equal)
 
     def _measures(self) -> dict[str, Array]:
         requests = {name: self.total.get(name, getattr(self, name)) for name in ("cpu", "memory")}
@@ -212,6 +229,8 @@ class JobRows:
         """Return the GPU count and the thousandths of each GPU, per row."""
         wanted = np.nan_to_num(self.gpu)
         hint = "whole GPUs, or a share of one; for other units give --unit gpu=milli or gpu=percent"
+        if "gpu" not in self.totals and (wanted < self.pods)[wanted % 1 > 0].all():
+            hint = "for the total of a row's pods, give --total gpu; for other units, --unit gpu=milli or gpu=percent"
         self.refuse((wanted > 1) & (wanted != np.trunc(wanted)), "gpu", "is not a valid number of GPUs", hint)
         limits.GPUS.check(wanted.max(), self.rows.place(int(wanted.argmax())))
         share = (wanted > 0) & (wanted < 1)

@@ -20,7 +20,7 @@ from ksched.traces.jobs.own_times import follows_submissions, own_times
 from ksched.traces.jobs.placement import parsed
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
-from ksched.traces.own_columns import TABLE_ZERO, Flag, flag_name, stored_name
+from ksched.traces.own_columns import TABLE_ZERO, name_of, stored_name
 from ksched.traces.rows import Array, TableRows, cell_text, matches
 from ksched.traces.table_reader.usual_columns import Taken, is_alias
 from ksched.traces.table_reader.vocabulary import IMAGE_MEANINGS, USED
@@ -43,7 +43,7 @@ def with_job_columns(
 ) -> pa.Table:
     """Append the columns of a job table to its pods. ``declared`` says by key which own ones have times."""
     rows = jobs.rows
-    pods = pods.append_column(TABLE_ZERO, pa.repeat(pa.scalar(-jobs.zero, pa.duration("us")), len(pods)))
+    pods = pods.append_column(TABLE_ZERO, pa.repeat(-jobs.zero, len(pods)))
     if table.consumed:  # the log of a batch system may hold commands and paths
         return pods
     own = _own_keys(table, jobs.taken)
@@ -51,25 +51,27 @@ def with_job_columns(
     outcomes = table.outcomes | {column_key(jobs.taken[name].column) for name in _OUTCOMES if name in jobs.taken}
     for key in _kept_keys(rows, (key for key in rows.names if key in own or key in table.written), dropped):
         header = rows.names[key]
-        flags: list[Flag] = []
+        stored: dict[str, pa.Array] = {}
         if key in own:
+            cells = stored[stored_name(header)] = _cells(rows, key)
             read = own_times(jobs, key, declared.get(key))
+            if read is not None:
+                rows.note(header, f"times, in seconds on the run's clock; --unit {quoted(f'{header}=text')} keeps them")
+            elif key not in declared and follows_submissions(jobs, key, cells):
+                stored[name_of("undeclared", header)] = pa.repeat(True, len(rows))
         else:
-            flags += ["recognized", "outcome"] if key in outcomes else ["recognized"]
             read = jobs.written_times(times[key]) if key in times else None
-        if read is None:
-            cells = _cells(rows, key)
-        else:
-            cells = pa.array(read[0] / US_PER_S, mask=~read[1])
-            flags.append("time")
-        if flags == ["time"]:
-            rows.note(header, f"times, in seconds on the run's clock; --unit {quoted(f'{header}=text')} keeps them")
-        if not flags and key not in declared and follows_submissions(jobs, key, cells):
-            flags.append("undeclared")
-        pods = with_kept(pods, {header: cells}, jobs.row)
-        for flag in flags:
-            pods = pods.append_column(flag_name(flag, header), pa.repeat(True, len(pods)))
+            cells = _cells(rows, key) if read is None else _seconds(*read)
+            stored[name_of("outcome" if key in outcomes else "recognized", header)] = cells
+        if read is not None:
+            stored[name_of("time", header)] = _seconds(*read)
+        for name, column in stored.items():
+            pods = pods.append_column(name, column.take(jobs.row))
     return pods
+
+
+def _seconds(times_us: Array, is_present: Array) -> pa.Array:
+    return pa.array(times_us / US_PER_S, mask=~is_present)
 
 
 def _own_keys(table: InputTable, taken: Mapping[str, Taken]) -> list[str]:
@@ -137,10 +139,10 @@ def _stays_text(text: pa.Array) -> bool:
     return first[:1].isalpha() or bool(matches(text, _IDENTIFIER).any())
 
 
-def with_kept(table: pa.Table, kept: Kept, rows: Array | None = None) -> pa.Table:
-    """Append the kept columns to a table. ``rows`` has the position in them of each of its rows."""
+def with_kept(table: pa.Table, kept: Kept) -> pa.Table:
+    """Append the kept columns to a table of nodes."""
     for header, cells in kept.items():
-        table = table.append_column(stored_name(header), cells if rows is None else cells.take(rows))
+        table = table.append_column(stored_name(header), cells)
     return table
 
 

@@ -17,9 +17,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common import limits, nouns
-from ksched.common.csv_files import column_key, refuse_values_as_header
 from ksched.common.readings import Reading
-from ksched.common.shell import quoted
 from ksched.common.signals import PRICE, Signal
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
@@ -37,12 +35,13 @@ from ksched.traces.jobs.node_speeds import Speeds
 from ksched.traces.jobs.placement import gpu_resource, parsed, queue_labels, renamed, valid_node_name
 from ksched.traces.jobs.prices import hourly_prices, unit_price
 from ksched.traces.jobs.slurm import SINFO_FIELDS, InputTable, translate_sinfo
+from ksched.traces.jobs.totals import divides, stated_totals
 from ksched.traces.replaying.nodes import DEFAULT_MAX_PODS, valid_label
 from ksched.traces.rows import Array, TableRows
 from ksched.traces.schema import NODES
 from ksched.traces.table_reader.cells import Clock, amounts, extended, per_unit
 from ksched.traces.table_reader.table_files import Table, rows_of
-from ksched.traces.table_reader.usual_columns import Taken, assign, capacity_type, usual_names
+from ksched.traces.table_reader.usual_columns import Taken, assign, capacity_type, column_option, usual_names
 from ksched.traces.table_reader.vocabulary import NODE_COLUMNS
 
 GIB = 1 << 30
@@ -63,6 +62,7 @@ def read_nodes(
 ) -> tuple[InputTable, dict[str, Taken]]:
     """Read a node table or sinfo output, and match its columns."""
     rows = rows_of(nodes, usual_names(NODE_COLUMNS, SINFO_FIELDS), called="nodes", decimal=decimal)
+    rows.check_header("name,cpu,mem_gb")
     table = InputTable(rows.without_labelled_totals(), dict(columns), dict(units))
     if table.first(*SINFO_FIELDS):
         table.rows.notes["read as Slurm sinfo output"] = []
@@ -70,8 +70,6 @@ def read_nodes(
     if "realmemory" in rows and "memory" not in columns:
         table.units.setdefault("memory", "mib")
     taken = assign(table.rows, NODE_COLUMNS, table.columns, table.units)
-    if taken.keys().isdisjoint(("cpu", "memory")) and not columns:
-        refuse_values_as_header(rows.names.values(), rows.where, "name,cpu,mem_gb")
     if "name" in taken and rows.lines is not None:
         table.rows = table.rows.without_totals(taken["name"].column, ())
     if not len(table.rows):
@@ -82,23 +80,17 @@ def read_nodes(
 
 
 def _totals(table: InputTable, taken: Mapping[str, Taken]) -> dict[str, Taken]:
-    """Find the columns that sum over the nodes of a row. ``total_mem`` alone may as well be that of one node."""
+    """Find the columns that sum over the nodes of a row. One that the user chose is the size of each node."""
     rows, count = table.rows, _whole(table.rows, taken, "count", 1)
-    keys = {name: column_key(taken[name].column) for name in ("cpu", "memory", "disk", "gpu") if name in taken}
-    named = [name for name, key in keys.items() if "total" in key and "per_" not in key]
-    if not named or (count == 1).all():
-        return {}
-    whole = [amounts(rows, taken[name])[0] / (1000 if name == "cpu" else 1) for name in named if name in ("cpu", "gpu")]
-    is_shown = bool(whole) or any("per_node" in key for key in keys.values())
-    divides = is_shown and not any((values % count > 0).any() for values in whole)
-    found = {name: replace(taken[name], is_total=True) for name in named if divides and name not in table.columns}
-    for name in named:
-        one, over = taken[name], taken["count"].column
-        if name in found:
-            text = f"read as totals and divided by {over}; --column {one.option}={quoted(one.column)} reads it per node"
-            rows.note(one.column, text)
-        else:
-            rows.warn(one.column, "totals", f"read as the size of each node; if it is a total, divide it by {over}")
+    stated = stated_totals(rows, taken, count)
+    found = {name: replace(taken[name], is_total=True) for name in stated if stated[name] and name not in table.columns}
+    per_node = " ".join(column_option(column.option, column.column) for column in found.values())
+    for name, column in found.items():
+        over = taken["count"].column
+        if name in ("cpu", "gpu") and not divides(rows, column, count):
+            text = f"column {column.column}: totals that do not divide evenly by {over}"
+            raise InputError(text, where=rows.where, hint=f"correct them or, for sizes of each node, give {per_node}")
+        rows.note(column.column, f"read as totals and divided by {over}; for sizes of each node, give {per_node}")
     return found
 
 

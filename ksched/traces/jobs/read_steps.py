@@ -38,7 +38,7 @@ from ksched.traces.table_reader.sacct_syntax import SACCT_FIELDS
 from ksched.traces.table_reader.sheets import job_and_node_sheets, shared_workbook
 from ksched.traces.table_reader.table_files import Table, rows_of
 from ksched.traces.table_reader.usual_columns import Taken, UsualHeaders, assign, offering_to_ignore, usual_names
-from ksched.traces.table_reader.vocabulary import JOB_COLUMNS, NAMING, NODE_COLUMNS
+from ksched.traces.table_reader.vocabulary import ID_HEADER, JOB_COLUMNS, NAMING, NODE_COLUMNS
 
 
 @dataclass(frozen=True)
@@ -93,7 +93,8 @@ class MatchedJobs(NamedTuple):
         rows: Those of ``table``, without a row of totals.
         is_generic: Whether it is a user's table from no known system.
         usage_tables: The separate tables of usage, which may be read only now.
-        pod_names: By meaning, the names of each original row, as a table of usage would write them.
+        pod_names: The names of each original row, as a table of usage would write them: by meaning, and from the
+            other columns that may identify a row.
     """
 
     table: InputTable
@@ -135,6 +136,7 @@ def read_job_table(
 ) -> ReadJobTable:
     """Read a job table, and translate it if a known system wrote it."""
     rows = rows_of(jobs, _job_headers(), called="jobs", decimal=options.decimal)
+    rows.check_header("job,submit,run,cpu")
     table = InputTable(rows.without_labelled_totals(), dict(columns), dict(units), written=set(rows.names))
     if not options.infers:
         return ReadJobTable(table, is_slurm=False)
@@ -181,6 +183,8 @@ def match_columns(
     if usage is not None:
         # Joining rows renames some pods, but a usage table has their names as they were written.
         pod_names = {name: table.rows.text(taken[name].column) for name in NAMING if name in taken}
+        unread = set(ignored_columns(table, taken)) - table.rows.conflicting
+        pod_names |= {f"column {key}": table.rows.text(key) for key in sorted(unread) if ID_HEADER.search(key)}
         further = usage_tables(usage, options.usage_columns, options.usage_units, options.decimal)
         if is_generic and lacks_times(table, taken):
             further = list(further)

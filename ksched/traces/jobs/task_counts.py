@@ -14,8 +14,8 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.common.csv_files import column_key
-from ksched.traces.jobs.consistency import find_totals, is_gres
 from ksched.traces.jobs.slurm import InputTable
+from ksched.traces.jobs.totals import find_totals, is_gres
 from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.usual_columns import Taken, counts_nodes
 from ksched.traces.table_reader.vocabulary import MEANINGS

@@ -32,6 +32,12 @@ _MAX_CORES = 16
 """Without requests, a typical usage above this is not believed to be in cores."""
 
 
+class AmbiguousUsage(InputError):
+    """The unit of a column of usage is unknown. A request of the resource ``lacked_request`` might settle it."""
+
+    lacked_request: str | None = None
+
+
 def read_measures(
     rows: TableRows, taken: dict[str, Taken], known: Mapping[str, Array], *, is_checked: bool = True
 ) -> dict[str, Array]:
@@ -208,7 +214,11 @@ class _Measure:
         text = f"the unit is ambiguous, since values up to {largest:,.6g} {problem}"
         is_unreadable = self._is_percent and self._resource == "memory"
         if column.is_guess or column.is_in_usage_table or is_unreadable:
-            raise InputError(f"column {column.column}: {text}", where=self._rows.where, hint=column.unit_hint(*units))
+            error = AmbiguousUsage(
+                f"column {column.column}: {text}", where=self._rows.where, hint=column.unit_hint(*units)
+            )
+            error.lacked_request = None if (self._bases["request"] > 0).any() else self._resource
+            raise error
         self._warn(f"{text}; {column.unit_hint(*units)}")
         return unit
 

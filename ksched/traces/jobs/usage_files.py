@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import replace
+from itertools import product
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -310,7 +311,8 @@ def _match(
 
 def _shared_names(own: Mapping[str, pa.Array], names: Mapping[str, pa.Array]) -> dict[str, str]:
     """Pair the columns by which series and jobs are matched, beginning with that of the name itself."""
-    for ours, theirs in _PAIRS:
+    with_others = product(("pod", "job", "task", "service"), (name for name in names if name not in NAMING))
+    for ours, theirs in (*_PAIRS, *with_others):
         if ours in own and theirs in names and (_codes(own[ours], names[theirs])[0] >= 0).any():
             scopes = ["namespace", "job"] if (ours, theirs) == ("pod", "pod") else ["namespace", "task"]
             shared = [name for name in scopes if name in own and name in names and name != ours]
@@ -366,7 +368,7 @@ def report_unmatched(
     if is_unmatched.all():
         known = [names[name][0].as_py() for name in ("pod", "job", "service") if name in names]
         hint = f"the jobs have names such as {known[0]}" if known else "the jobs have no names (--column job=COLUMN)"
-        hint += "; a series needs the name of one pod: give --column usage.pod=COLUMN, or usage.job= and usage.task="
+        hint += "; name the columns that the tables share with --column job=COLUMN and --column usage.job=COLUMN"
         raise InputError(f"no series matches exactly one pod: {listed}", where=rows.where, hint=hint)
     text = f"{len(first):,} of {series.max() + 1:,} series match no pod, or several, and are left out: {listed}"
     text += f"; first: {rows.place(int(first[0]))}"

@@ -46,6 +46,12 @@ _MAX_UNSTATED_SPEED = 4
 """A node rarely gets faster than this, so a higher speed needs a header that calls it a factor."""
 _MAX_GAP_STEPS = 4
 _MAX_NAMED = 5
+_MAX_USUAL_SPEED = 2
+"""Nor do all nodes together usually run faster than this."""
+_OTHER_SPEED = re.compile(
+    r"(?<![a-z])(wind|gust|weather|direction|turbine|fan|vehicle|link|download|upload)s?(?![a-z])"
+)
+"""In the file's name or another header, these show that ``speed`` is not that of nodes."""
 _NEVER_NEGATIVE = {CARBON: "a carbon intensity", SPEED: "a speed"}
 
 
@@ -329,14 +335,18 @@ def _speed_factor(table: Samples, header: str) -> float:
     if any(map(headers.is_percentage, names)):
         table.rows.note(header, "read as a percentage of the speed of nodes, which is 100 until the first value")
         return 0.01
-    is_high = table.values[header] > _MAX_UNSTATED_SPEED
-    if is_high.any() and not any(map(headers.is_factor, names)):
-        problem = "is high for a factor on the speed of nodes, and may be a percentage or another speed"
+    values = table.values[header]
+    is_doubtful = values > _MAX_UNSTATED_SPEED
+    context = headers.words_of(" ".join([_file_name(table), *table.values, *table.ignored]))
+    if _OTHER_SPEED.search(context) or (not table.places and np.nanmedian(values) > _MAX_USUAL_SPEED):
+        is_doubtful = ~np.isnan(values)
+    if is_doubtful.any() and not any(map(headers.is_factor, names)):
+        problem = "is unlikely to be a factor on the speed of nodes, and may be a percentage or another speed"
         hint = (
             "in the header or the file's name, replace 'speed' with 'speed factor' (2 halves run times), "
             "'speed (%)', or a name such as 'wind speed' for a signal that only plugins read"
         )
-        raise table.rows.fault(int(is_high.argmax()), header, problem, hint)
+        raise table.rows.fault(int(is_doubtful.argmax()), header, problem, hint)
     table.rows.note(header, "read as a factor on the speed of nodes, which is 1 until the first value")
     return 1.0
 

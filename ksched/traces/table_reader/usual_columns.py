@@ -227,7 +227,10 @@ def assign(
     for find, (name, meaning) in product(_FINDERS, known.items()):
         if meaning in FOUND_BY_CONTEXT or name in columns or name in taken:
             continue
-        for key, unit in find(rows.names, meaning, free):
+        candidates = find(rows.names, meaning, free)
+        if len(candidates) > 1:
+            candidates.sort(key=lambda candidate: _has_models(rows, candidate[0], meaning))
+        for key, unit in candidates:
             if find is _by_phrase and not cells_suit(rows, meaning, key):
                 continue
             if name == "disk" and not _is_disk(rows, key, taken.get("cpu")):  # a flag must not hide the size
@@ -247,6 +250,14 @@ def assign(
         if name in taken:
             taken[name] = Taken(known[name], taken[name].column, unit)
     return taken
+
+
+def _has_models(rows: TableRows, key: str, meaning: Meaning) -> bool:
+    """Tell whether a column such as ``cpu`` has models, and no amounts."""
+    if meaning.kind not in ("cpu", "gpu") or key in rows.conflicting:
+        return False
+    cells = rows.text(key)
+    return bool((matches(cells, r"^\pL") & ~matches(cells, r"\bgpu\b")).any())
 
 
 def cells_suit(rows: TableRows, meaning: Meaning, key: str) -> bool:
@@ -327,7 +338,7 @@ def rival_columns(rows: TableRows, meaning: Meaning, ignored: Iterable[str]) -> 
     """List the ignored columns, given by key, whose headers name this meaning."""
     ignored = list(ignored)
     found = {key for find in _FINDERS for key, _ in find(rows.names, meaning, ignored)}
-    named = [key for key in ignored if key in found]
+    named = [key for key in ignored if key in found and not _has_models(rows, key, meaning)]
     return [rows.names[key] for key in named if meaning.name != "disk" or _is_disk(rows, key, None)]
 
 

@@ -13,7 +13,7 @@ from typing import Literal, NamedTuple
 
 from ksched.common.csv_files import column_key
 from ksched.traces.schema import EndState
-from ksched.traces.table_reader.header_words import words_of
+from ksched.traces.table_reader.header_words import has_term, words_of
 
 Kind = Literal["text", "number", "cpu", "memory", "gpu", "time", "duration", "price", "power"]
 
@@ -465,6 +465,9 @@ _NOT_A_TIME = (
     rf"{_NOT_AN_AMOUNT}|estim|predict|expect|plan|req|deadline|limit|earliest|latest|pend|restart|inter(?!val_)|rate|"
     r"delay|wait|count|num|code|status|hour|day|week|month|year|(?<![a-z])(by|to|since)(?![a-z])"
 )
+_NOT_AN_ARRIVAL = (
+    rf"{_NOT_AN_AMOUNT}|rate|count|num|code|status|inter(?!val_)|(?<![a-z])(by|to|since|user|host)(?![a-z])"
+)
 _EXCLUDING = {
     "cpu": f"{USAGE}|{_NOT_AN_AMOUNT}|mem|gpu|threads_?per_?core",
     "memory": f"{USAGE}|{_NOT_AN_AMOUNT}|gpu",
@@ -491,6 +494,8 @@ def suggests(meaning: str, name: str) -> bool:
     """Return whether a column's name has a word for a meaning, and none that rules it out."""
     if not has_word_for(meaning, name):
         return False
+    if meaning == "submit" and has_term(name, "submit"):  # a delay or a plan still says when a job arrives
+        return re.search(_NOT_AN_ARRIVAL, words_of(name)) is None
     # The mean of a request is still a request.
     spellings = (re.sub(r"(req[a-z]*?)_?(average|avg|mean)$", r"\1", key) for key in (column_key(name), words_of(name)))
     if meaning == "gpu":  # the size of an elastic job, whereas the most CPU or memory is a measured peak

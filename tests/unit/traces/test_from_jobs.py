@@ -193,8 +193,8 @@ def test_dependencies_by_name() -> None:
 def test_requests_of_all_pods_together_are_shared_out() -> None:
     jobs = {"submit": [0, 0], "run": [9, 9], "nodes": [2, 1], "gpus": [3, 0.5], "cpus": [5, 1]}
     made = from_jobs(jobs, MACHINES, totals=["gpu", "cpu"])
-    assert pods(made, "gpu_count", "gpu_milli", "cpu_milli") == [(2, 1000, 2500), (2, 1000, 2500), (1, 500, 1000)]
-    assert list(made.manifest.changes.items()) == [(Mentions("GPUs", "pods", "rounded up"), 1)]
+    assert pods(made, "gpu_count", "gpu_milli", "cpu_milli") == [(2, 1000, 2500), (1, 1000, 2500), (1, 500, 1000)]
+    assert not made.manifest.changes
     with pytest.raises(InputError, match="'gpus'"):
         from_jobs(jobs, MACHINES, totals=["gpus"])
 

@@ -34,7 +34,7 @@ def test_both_tables_may_have_another_header_and_unit():
 
 
 def test_it_raises_a_share_and_leaves_whole_gpus():
-    trace = from_jobs(jobs([20, 8, 8, 8, None], gpu=[0, 0.1, 0.5, 1, 0]), [NODE], columns=READ)
+    trace = from_jobs(jobs([20, 8, 8, 8, 8], gpu=[None, 0.1, 0.5, 1, 0]), [NODE], columns=READ)
     assert trace.pods["gpu_milli"].to_pylist() == [625, 250, 500, 1000, 0]
     assert trace.pods["gpu_count"].to_pylist() == [1, 1, 1, 1, 0]
 

@@ -12,6 +12,7 @@ from ksched.errors import InputError
 from ksched.traces.jobs import consistency
 from ksched.traces.jobs.advice import suggestions
 from ksched.traces.jobs.consistency import Recorded
+from ksched.traces.jobs.totals import find_totals
 from tests.unit.messages import pattern
 from tests.unit.traces.job_tables import REFUSED, T, array, column, imported, matched, noted, outcome
 
@@ -258,9 +259,9 @@ def test_requests_are_totals_if_their_size_or_growth_shows_it(nodes, requests, r
     rows, taken = matched({"nodes": nodes, **requests})
     if readings == ["unknown"]:
         with pytest.raises(InputError, match="may be the total of a job"):
-            consistency.find_totals(rows, taken, np.array(nodes), {"cpu": 64_000})
+            find_totals(rows, taken, np.array(nodes), {"cpu": 64_000})
         return
-    totals = consistency.find_totals(rows, taken, np.array(nodes), {"cpu": 64_000})
+    totals = find_totals(rows, taken, np.array(nodes), {"cpu": 64_000})
     found = {
         name: key
         for key, text in NOTES.items()
@@ -274,9 +275,9 @@ def test_requests_are_totals_if_their_size_or_growth_shows_it(nodes, requests, r
 
 def test_totals_need_a_count_of_nodes_or_tasks_and_no_contradiction():
     for count, totals in (("replicas", set()), ("num_tasks", {"gpu"})):
-        assert consistency.find_totals(*matched({count: [2], "gpu": 32}), np.array([2]), {}) == totals
+        assert find_totals(*matched({count: [2], "gpu": 32}), np.array([2]), {}) == totals
     with pytest.raises(InputError, match=pattern("row 3", "too large", "row 4")):
-        consistency.find_totals(*matched({"nodes": 2, "gpu": [1, 2, 32, 1]}), np.array([1, 2, 2, 2]), {})
+        find_totals(*matched({"nodes": 2, "gpu": [1, 2, 32, 1]}), np.array([1, 2, 2, 2]), {})
 
 
 @pytest.mark.parametrize(

@@ -20,14 +20,14 @@ from tests.unit.traces.job_tables import GIB, REFUSED, S, array, column, importe
     ("columns", "options", "size", "fact"),
     [
         ({"total_cpus": 12, "total_mem_gb": 24}, {}, (4, 8), "divided by"),
-        ({"total_cpus": 13, "total_mem_gb": 24}, {}, (13, 24), "size of each"),
-        ({"total_cpus": 12, "mem_gb": 24, "total_gpus": 4}, {}, (12, 24), "size of each"),
+        ({"total_cpus": 13, "total_mem_gb": 24}, {}, REFUSED, None),
+        ({"total_cpus": 12, "mem_gb": 24, "total_gpus": 4}, {}, REFUSED, None),
         ({"cpu": 12, "mem_gb": 24, "total_gpus": 6}, {}, (12, 24), "divided by"),
-        ({"cpu": 12, "total_mem_gb": 24}, {}, (12, 24), "size of each"),
+        ({"cpu": 12, "total_mem_gb": 24}, {}, (12, 8), "divided by"),
         ({"cpus_per_node": 12, "total_mem_gb": 24}, {}, (12, 8), "divided by"),
         ({"total_cpus": 12, "total_mem": 1}, {}, REFUSED, None),
         ({"total_cpus": 12, "total_mem": 3}, {}, (4, 1), "divided by"),
-        ({"total_cpus": 12, "mem_gb": 24}, {"node_columns": {"cpu": "total_cpus"}}, (12, 24), "size of each"),
+        ({"total_cpus": 12, "mem_gb": 24}, {"node_columns": {"cpu": "total_cpus"}}, (12, 24), None),
         ({"total_cpus": 12, "mem_gb": 24, "count": [1]}, {}, (12, 24), None),
         ({"total_cpus": 12, "mem_gb": 24, "count": [None]}, {}, (12, 24), None),
         ({"cpu": 12, "mem_per_cpu": 2}, {}, (12, 24), None),
@@ -46,7 +46,7 @@ def test_the_size_of_a_node(columns, options, size, fact):
         assert trace == REFUSED
     else:
         assert (*column(trace.nodes, "cpu_milli", 1000), *column(trace.nodes, "memory_b", GIB)) == size
-        assert [one for one in ("divided by", "size of each") if noted(trace, one)] == [fact] * bool(fact)
+        assert noted(trace, "divided by") == bool(fact)
 
 
 def test_nodes_join_and_leave_relative_to_the_first_job():

@@ -30,20 +30,21 @@ def warns(trace, text):
 
 
 @pytest.mark.parametrize(
-    ("nodes", "options", "expected", "warned"),
+    ("nodes", "options", "expected"),
     [
-        ("nodes,total_cpus,total_gpus,total_mem_gb 4,128,16,512", {}, (32, 4, 128), False),
-        ("nodes,total_cpus,total_gpus,total_mem_gb 3,32,4,128", {}, (32, 4, 128), True),
-        ("nodes,cpus,gpus,total_mem_gb 4,32,4,128", {}, (32, 4, 128), True),
-        ("nodes,total_cpus,gpus,mem_gb 4,32,4,128", {"node_columns": {"cpu": "total_cpus"}}, (32, 4, 128), True),
-        ("nodes,cpus,gres,mem_per_core_gb 4,32,gpu:a100:4(S:0-1),4", {}, (32, 4, 128), False),
+        ("nodes,total_cpus,total_gpus,total_mem_gb 4,128,16,512", {}, (32, 4, 128)),
+        ("nodes,cpus,gpus,total_mem_gb 4,32,4,512", {}, (32, 4, 128)),
+        ("nodes,total_cpus,gpus,mem_gb 4,32,4,128", {"node_columns": {"cpu": "total_cpus"}}, (32, 4, 128)),
+        ("nodes,cpus,gres,mem_per_core_gb 4,32,gpu:a100:4(S:0-1),4", {}, (32, 4, 128)),
+        ("nodes,cap_cpu,cpu_per_machine,gpus,cap_mem_gb 3,96,32,4,384", {}, (32, 4, 128)),
+        ("nodes,cpus,all_cpus,gpus,mem_gb 4,32,128,4,128", {}, (32, 4, 128)),
+        ("cpu,cores,gpu,num_gpus,mem_gb Xeon,32,A100,4,128", {}, (32, 4, 128)),
     ],
 )
-def test_node_sizes(read, nodes, options, expected, warned):
+def test_node_sizes(read, nodes, options, expected):
     trace = read(ONE_JOB, nodes, **options)
     (node,) = trace.nodes.to_pylist()
     assert (node["cpu_milli"] / 1000, node["gpu_count"], node["memory_b"] / GIB) == expected
-    assert warns(trace, "size of each node") == warned
 
 
 @pytest.mark.slow

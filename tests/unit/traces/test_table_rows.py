@@ -167,7 +167,7 @@ def test_totals_are_divided_and_whole_gpus_rounded_up():
         [2, 1, 2],
         [1000, 250, 1000],
     )
-    assert count_of(trace.manifest.changes, "rounded up") == 1
+    assert column(trace.pods, "gpu_count")[:2] == [2, 1]
 
 
 @pytest.mark.parametrize(("totals", "gib"), [("none", 60), ("cpu", 20), (["cpu", "memory"], 20), ("memory", 60)])

@@ -9,7 +9,7 @@ from ksched.errors import InputError
 from ksched.report import metric
 from ksched.traces import from_jobs
 from ksched.traces.edit.edits import TraceEdits, edit_trace
-from ksched.traces.own_columns import flagged, origin_s, own_columns, replayed_columns, undeclared_times
+from ksched.traces.own_columns import columns_of, origin_s, own_columns, replayed_columns, undeclared_times
 from ksched.traces.replicates import cut_window
 from ksched.traces.times import first_submission
 
@@ -101,7 +101,7 @@ def test_dates_stay_text_on_request_and_beside_relative_submissions():
     jobs = dated(table()).astype({"data_at": str})
     for trace in (from_jobs(jobs, units={"data_at": "text"}), from_jobs(jobs.assign(submit=range(30)))):
         assert own_columns(trace.pods)["data_at"].to_pylist() == jobs["data_at"].tolist()
-        assert "data_at" not in flagged(trace.pods, "time")
+        assert "data_at" not in columns_of(trace.pods, "time")
 
 
 @pytest.mark.parametrize(
@@ -206,7 +206,7 @@ def test_a_mark_fills_new_and_existing_columns():
         ({"deadline": "soon"}, "not a valid deadline"),
         ({"deadline": "-2x"}, "not a valid deadline"),
         ({"columns": {"tier": 3}}, "tier has text"),
-        ({"columns": {"cpu": 3}}, "no own one"),
+        ({"columns": {"cpu": 3}}, "cannot set it"),
     ],
 )
 def test_a_mark_that_cannot_apply_is_refused(mark, message):
