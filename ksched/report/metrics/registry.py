@@ -55,6 +55,8 @@ T = TypeVar("T")
 
 COUNTED = ("pods", "jobs", "nodes", "groups")
 """Countable units ("fewer", not "less"), printed without a unit suffix."""
+_KEYS_OF_JOBS = frozenset({"job", "workload", "replica", "pod"})
+"""The columns that name a job, or one of its pods."""
 RESOURCE_NAMES = {"cpu": "CPU", "memory": "memory", "gpu": "GPU"}
 """Display names of resources."""
 
@@ -208,7 +210,13 @@ def _mean_of(value: Any) -> float:
         return float(value)
     if np.ndim(value) != 1:
         raise TypeError("expected one value for each job, such as a column of run.jobs")
-    return float(pd.Series(value).astype("Float64").astype("float64").mean())
+    values = pd.Series(value)
+    groups = [str(name) for name in values.index.names if name is not None]
+    # A mean of groups is no mean over jobs, and a test on periods would not hold for it.
+    if groups and _KEYS_OF_JOBS.isdisjoint(groups):
+        problem = f"it returned a value for each {' and '.join(groups)}"
+        raise TypeError(f"{problem}; add .to_dict() for a part for each, or .mean() for one number")
+    return float(values.astype("Float64").astype("float64").mean())
 
 
 def metric(

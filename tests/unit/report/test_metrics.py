@@ -181,6 +181,16 @@ def test_metrics_that_break_the_contract_are_named() -> None:
         metric("m", title="M", unit="", better="more")(lambda run: 0.0)  # type: ignore[arg-type]
 
 
+def test_values_of_groups_are_not_taken_for_those_of_jobs() -> None:
+    def sizes(column):
+        return metric("m", title="M", unit="")(lambda run: run.pods.groupby(column).size())
+
+    run = run_of(workload=list("aaabb"), index=[0, 1, 2, 0, 1])
+    assert sizes("workload")(run) == {"": 2.5}
+    with pytest.raises(PluginError, match=r"a value for each outcome; add \.to_dict\(\)"):
+        sizes("outcome")(run)
+
+
 def test_an_infinite_value_is_a_failure() -> None:
     with pytest.raises(PluginError, match="infinite"):
         metric("m", title="M", unit="")(lambda run: math.inf)(run_of())
