@@ -60,12 +60,13 @@ def resolve_metrics(
     Raises:
         InputError: A metric or part is unknown, or cannot be loaded.
     """
-    loaded = {str(text): find_metric(str(text), base=folder, where=where("metrics")) for text in listed}
+    references = {_identity(str(text), folder): str(text) for text in listed}
+    loaded = {key: find_metric(text, base=folder, where=where("metrics")) for key, text in references.items()}
     known = all_metrics([*loaded.values(), *more])
     names = []
     for text in map(str, named):
         if match := _REFERENCE.fullmatch(text):
-            metric = loaded.get(match["reference"])
+            metric = loaded.get(_identity(match["reference"], folder))
             metric = metric or find_metric(match["reference"], base=folder, where=where("primary"))
             # A file that is loaded twice gives equal code.
             other = known.get(metric.name, metric)
@@ -76,6 +77,14 @@ def resolve_metrics(
             text = metric.name + (match["part"] or "")
         names.append(".".join(filter(None, find_name(text, known, where=where("primary")))))
     return NamedMetrics(known, tuple(dict.fromkeys(names)))
+
+
+def _identity(reference: str, folder: Path | None) -> str:
+    """Spell a reference in the same way, whichever path leads to its file."""
+    target, _, function = reference.rpartition(":")
+    if not target.endswith(".py"):
+        return reference
+    return f"{os.path.realpath((folder or Path()) / target)}:{function}"
 
 
 def _code(metric: Metric) -> object:
@@ -117,7 +126,7 @@ def _written(results: Results) -> dict[str, list[object]]:
 def limited_references(keys: Mapping[str, Any]) -> list[str]:
     """List the references of the metrics that an experiment's limits name by their file or module."""
     texts = (text for key in (TOLERANCES, BOUNDS) for text in keys.get(key) or ())
-    return [reference for reference in references_in(texts) if reference not in (keys.get("metrics") or ())]
+    return references_in(texts)
 
 
 def references_in(texts: Iterable[object]) -> list[str]:

@@ -18,6 +18,7 @@ from typing import Any, Literal, get_args
 
 import pandas as pd
 
+from ksched.common.foreign_code import CONSENT_HINT
 from ksched.common.nouns import did_you_mean
 from ksched.common.result_directory.axes import axis_columns, axis_filter, check_axis
 from ksched.common.result_directory.layout import (
@@ -30,6 +31,7 @@ from ksched.common.result_directory.layout import (
     read_facts,
 )
 from ksched.errors import InputError
+from ksched.report.analysis.primary import metrics_of, skipped_code
 from ksched.report.data.opening import open_results
 from ksched.report.data.results import SEED_AXIS, RunTables
 from ksched.report.metrics.registry import Metric, all_metrics, find_metric
@@ -120,8 +122,8 @@ def results(
         *directories: Result directories. With several, the first column is ``experiment``.
         only: Run selectors of the form ``axis=value``.
         status: The only status to list, as on the command line.
-        metrics: Metrics, their names or ``file.py:function``. Each adds a column, NaN for unfinished runs. An axis of
-            the same name becomes ``axis_<name>``.
+        metrics: Metrics, their names or ``file.py:function``. The experiment's own metrics have names too. Each adds a
+            column, NaN for unfinished runs. An axis of the same name becomes ``axis_<name>``.
 
     Returns:
         One row per run or window: its axes, run_id, status, Kubernetes version, numbers of pods and decisions, end in
@@ -141,7 +143,7 @@ def results(
     frames: list[pd.DataFrame] = []
     for listing in map(list_runs, directories):
         selected = listing.select(only, status)
-        frame = _frame(selected, [(run, run.axes) for run in selected.runs], _metrics(metrics))
+        frame = _frame(selected, [(run, run.axes) for run in selected.runs], _metrics(metrics, listing))
         if len(directories) > 1:
             frame.insert(0, "experiment", _labels(directories)[len(frames)])
         frames.append(frame)
@@ -167,10 +169,10 @@ def side_by_side(
     keys = list(by) or shared
     if not keys:
         raise InputError("these experiments have no axis in common", where=", ".join(map(str, directories)))
-    chosen = _metrics(metrics)
     joined = pd.DataFrame()
     for label, listing in zip(_labels(directories), listings, strict=True):
         selected = listing.select(only, "done")
+        chosen = _metrics(metrics, listing)
         frame = _frame(selected, [(run, cell) for run in selected.runs for cell in run.cells], chosen)
         groups = frame.groupby([frame.attrs["axes"][key] for key in keys], sort=False, dropna=False)
         means = groups[frame.attrs["metrics"]].mean().add_prefix(f"{label}: ").rename_axis(keys)
@@ -194,20 +196,31 @@ def _labels(directories: Sequence[Path | str]) -> list[str]:
     return names if len(set(names)) == len(names) else [str(directory) for directory in directories]
 
 
-def _metrics(given: Iterable[Metric | str]) -> list[Metric]:
+def _metrics(given: Iterable[Metric | str], listing: Listing) -> list[Metric]:
     chosen = []
-    known = all_metrics()
+    installed = all_metrics()
     for one in given:
         if isinstance(one, Metric):
             chosen.append(one)
-        elif one in known:
-            chosen.append(known[one])
+        elif one in installed:
+            chosen.append(installed[one])
         elif ":" in one:
             chosen.append(find_metric(one, where="--metric"))
         else:
-            hint = did_you_mean(one, known) or f"metrics: {', '.join(known)}"
-            raise InputError(f"there is no metric {one!r}", where="--metric", hint=hint)
+            chosen.append(_declared_metric(one, listing))
     return chosen
+
+
+def _declared_metric(name: str, listing: Listing) -> Metric:
+    """Load a metric that the experiment of some results declares."""
+    opened = open_results(listing.directory.root)
+    known = metrics_of(opened).known
+    if name in known:
+        return known[name]
+    hint = did_you_mean(name, known) or f"metrics: {', '.join(known)}"
+    if skipped := skipped_code(opened):
+        hint = f"the metrics of {', '.join(skipped)} did not run; {CONSENT_HINT}"
+    raise InputError(f"there is no metric {name!r}", where="--metric", hint=hint)
 
 
 def _frame(
