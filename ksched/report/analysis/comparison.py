@@ -13,6 +13,7 @@ import math
 from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from functools import cached_property, reduce
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -58,6 +59,7 @@ from ksched.report.analysis.rules import Conflict
 from ksched.report.analysis.ties import is_tie
 from ksched.report.analysis.variants import PairedTest, corrected_p, variant_sets
 from ksched.report.analysis.work import Work
+from ksched.report.data.opening import open_results
 from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
 from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.fairness import with_slowdown_bound
@@ -364,7 +366,7 @@ def _spread(values: pd.DataFrame) -> pd.DataFrame:
 
 
 def compare(
-    results: Results,
+    results: Results | Path | str,
     *,
     baseline: str | Mapping[str, str] | None = None,
     metrics: Iterable[Metric | Function] = (),
@@ -373,7 +375,7 @@ def compare(
     """Compare every policy with the baseline.
 
     Args:
-        results: Results from :func:`ksched.open_results`.
+        results: A result directory, or the results from :func:`ksched.open_results`.
         baseline: A policy's name, or axis -> value name. Defaults to the experiment's, else its first policy.
         metrics: Metrics to add to the built-in, installed and declared ones.
         primary: Names of the metrics tested as one family. Defaults to the experiment's, else the workload's.
@@ -389,6 +391,8 @@ def compare(
         >>> round(comparison.row("pack", "generated", "imbalance_mean", "cpu")["diff"], 1)
         1.3
     """
+    if not isinstance(results, Results):
+        results = open_results(results)
     return _compare(results, baseline, metrics_of(results, metrics, primary))
 
 

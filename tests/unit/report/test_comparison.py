@@ -276,7 +276,8 @@ def test_a_users_metric_is_compared_and_a_broken_one_names_the_run(six: Path) ->
 
 
 @pytest.mark.slow
-def test_metrics_named_in_the_experiment_file_are_relative_to_it(small: Path, tmp_path: Path) -> None:
+def test_metrics_named_in_the_experiment_file_are_relative_to_it(small: Path, tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setenv("KSCHED_RUN_CODE", "1")  # the results are a copy
     results, home = tmp_path / "results", tmp_path / "home"
     shutil.copytree(small, results)
     home.mkdir()
@@ -344,3 +345,7 @@ def test_an_experiment_with_energy_or_run_times_asks_for_these_first(small: Path
     comparison = compare(open_results(copied))
     assert comparison.primary[:2] == (("energy", ""), ("completion_mean", ""))
     assert headline_columns(comparison)[0].metric == "energy"
+
+
+def test_a_result_directory_is_compared_like_its_opened_results(six: Path) -> None:
+    pd.testing.assert_frame_equal(compare(str(six)).frame, compare(open_results(six)).frame)
