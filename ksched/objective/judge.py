@@ -89,7 +89,10 @@ class Judge:
             known, names = self._installed_metrics(), texts
         self._names = [find_name(text, known, where=CALLER) for text in names]
         self._metric = known[self._names[0][0]]
-        self._limits = limits_of_plan(self._default_plan, functions)
+        plan = self._default_plan
+        if problem.keys.get("metrics"):  # that plan lacks this key, whose metrics a limit may name
+            plan = self._plan(self._inputs.experiment(self._keys_with("default", {}), CALLER))
+        self._limits = limits_of_plan(plan, functions)
         self._counts_run_times = problem.has_default_metric and self._metric.name == MEAN_WAIT
         measured = [name for name, _ in self._names] + ([MEAN_JCT] if self._counts_run_times else [])
         metrics = {name: known[name] for name in measured}
