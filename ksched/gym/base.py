@@ -32,6 +32,7 @@ from ksched.framework.jobs.job_choice import is_valid
 from ksched.gym.actions import Actions
 from ksched.gym.levels import Level
 from ksched.gym.rewards import Episode, OfResults, Reference, Step, Stepwise, primary_reward, reward_of
+from ksched.report.metrics.registry import is_shipped
 from ksched.runs.feature import Setup
 from ksched.runs.route import NOT_TRIED, ReplayRoute
 from ksched.runs.run_spec import RunSpec
@@ -248,7 +249,8 @@ class EpisodeEnv(gymnasium.Env[State, np.int64], Generic[RunT]):
         super().reset(seed=seed)
         number, spec = self._episodes.choose(seed, self.np_random)
         # An episode cannot be simulated again without its agent.
-        spec = spec.recording("counted" if self._reward.reads_decisions else "none")
+        limits_own_metric = any(not is_shipped(limit.metric) for limit in self._episodes.limits.stated)
+        spec = spec.recording("counted" if self._reward.reads_decisions or limits_own_metric else "none")
         self._taken, self._earned = list[int](), 0.0
         return self._begin(number, spec)
 
