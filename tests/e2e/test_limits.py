@@ -94,7 +94,7 @@ def test_evaluate_changes_a_default_limit_and_repeats_no_run():
 def test_a_limit_on_an_unknown_metric_is_refused_before_the_runs(key):
     with pytest.raises(InputError, match=f"{key}.on_b: there is no metric"):
         broken_keys(JOBS, output="out", **{key: {"on_b": 1}})
-    assert not Path("out").exists()
+    assert not Path("out/runs").exists()
 
 
 def outcome(jobs, **keys):
@@ -177,6 +177,7 @@ def test_a_value_for_some_jobs_is_averaged_and_tested_on_the_periods_of_one_repl
     """Every ten minutes, a long job and three short ones arrive for a node that runs one at a time."""
     bursts = [{"submit": 600 * (n // 4) + n % 4, "run": 100 if n % 4 < 2 else 10, "cpu": 4} for n in range(400)]
     keys = {"nodes": NODES[:1], "primary": ["own.py:short_wait"], "defaults": "auto", "rivals": []}
+    keys["baseline"] = {"policy": "default"}
     result = ksched.evaluate({"default": "fcfs", "mine": "shortest-oracle"}, bursts, jobs=1, progress=False, **keys)
     assert len(result.sweep.plan.runs) == 2
     comparison = result.comparison

@@ -771,9 +771,9 @@ class Results:
 
         Examples:
             >>> ksched.open_results("results/example").table("pods", ["node"], policy="pack").head(2)
-              policy      trace seed   node
-            0   pack  generated   42   t4-0
-            1   pack  generated   42  cpu-0
+              policy      trace  cluster seed   node
+            0   pack  generated  cluster   42   t4-0
+            1   pack  generated  cluster   42  cpu-0
         """
         planned = _written_axes(self.plan, self.experiment)
         for axis, value in where.items():
