@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Any
 
 import pandas as pd
-from rich.table import Table
 from rich.text import Text
 
 from ksched.common.points import points_text
@@ -13,7 +13,7 @@ from ksched.common.terminal import Console, indented, plain_table
 from ksched.objects.resources import CPU, MEMORY, shown
 
 if TYPE_CHECKING:
-    from ksched.experiments.inspection.diff import DecisionDiff, RunDiff
+    from ksched.experiments.inspection.diff import DecisionDiff, Judgement, RunDiff
 
 _TITLE = "bold"
 _UNITS = {"cpu_milli": CPU, "memory_b": MEMORY}
@@ -54,10 +54,16 @@ def _print_decision(console: Console, decision: DecisionDiff) -> None:
         for side, free in zip("ab", sides, strict=True):
             if side == "a" or not same:
                 console.print(Text(f"  free on {node}{'' if same else f' in {side}'}: {_amounts(free)}", style="dim"))
-    if decision.rows:
-        for side in "ab":
-            console.print()
-            console.print(indented(_scores(side, decision)))
+    if not decision.rows:
+        return
+    of_a = {row.node: row.policy for row in decision.rows}
+    of_b = {row.node: row.baseline for row in decision.rows}
+    chosen_a, chosen_b = (choice and choice.node for choice in (decision.a, decision.b))
+    if of_a == of_b:
+        _print_scores(console, "a and b", of_a, {chosen_a, chosen_b})
+    else:
+        _print_scores(console, "a", of_a, {chosen_a})
+        _print_scores(console, "b", of_b, {chosen_b})
 
 
 def _amounts(free: dict[str, int]) -> str:
@@ -65,21 +71,26 @@ def _amounts(free: dict[str, int]) -> str:
     return ", ".join(f"{names[name]} {shown(_UNITS.get(name, name), n)}" for name, n in free.items()) or "no such node"
 
 
-def _scores(side: str, decision: DecisionDiff) -> Table:
-    """Tabulate one policy's scores, one column per plugin."""
-    evaluations = [(row.node, row.policy if side == "a" else row.baseline) for row in decision.rows]
-    plugins = list(dict.fromkeys(plugin for _, evaluation in evaluations for plugin in evaluation.scores))
-    choice = decision.a if side == "a" else decision.b
+def _print_scores(
+    console: Console, side: str, by_node: Mapping[str, Judgement], chosen: Collection[str | None]
+) -> None:
+    """Print a policy's points, with a column for each plugin that tells the nodes apart."""
+    points: dict[str, dict[str, str]] = {}
+    for node, evaluation in by_node.items():
+        for plugin, score in evaluation.scores.items():
+            points.setdefault(plugin, {})[node] = points_text(score.points)
+    plugins = [plugin for plugin, own in points.items() if len(set(own.values())) > 1]
     table = plain_table(f"{side}: node", numbers=("total", *plugins))
     table.add_column("", min_width=1)  # if it is empty, rich would take its width from the numbers
-    for node, evaluation in evaluations:
-        scores = evaluation.scores
-        points = [points_text(scores[plugin].points) if plugin in scores else "" for plugin in plugins]
+    for node, evaluation in by_node.items():
         total = "" if evaluation.total is None else points_text(evaluation.total)
         why = evaluation.reason or ("" if evaluation.looked_at else "not evaluated")
-        style = "green" if choice is not None and node == choice.node else None
-        table.add_row(node, total, *points, why, style=style)
-    return table
+        cells = [points[plugin].get(node, "") for plugin in plugins]
+        table.add_row(node, total, *cells, why, style="green" if node in chosen else None)
+    console.print()
+    console.print(indented(table))
+    if equal := [f"{plugin} {max(own.values())}" for plugin, own in points.items() if plugin not in plugins]:
+        console.print(Text(f"  equal on these nodes: {', '.join(equal)}", style="dim"))
 
 
 def _print_outcomes(console: Console, found: RunDiff, limit: int) -> None:

@@ -15,7 +15,8 @@ from typing import Any, NamedTuple
 
 from ksched.common.cache_files import cached_text, code_digest, read_cached, write_cached_among_files
 from ksched.common.entry_points import installed
-from ksched.common.result_directory.layout import POLICIES_FILE
+from ksched.common.files import read_json
+from ksched.common.result_directory.layout import PANEL_RUNS, POLICIES_FILE
 from ksched.report.metrics.registry import ENTRY_POINT_GROUP
 from ksched.report.own_report import own_report
 
@@ -55,7 +56,10 @@ def is_cacheable(experiment: Mapping[str, Any]) -> bool:
 def _digest(directory: Path) -> str:
     """Hash the results, the report, ksched's code and the versions of its libraries."""
     found = hashlib.sha256(code_digest().encode())
-    runs = sorted((directory / "runs").glob("*/run.json"))
+    # The report has the panel's values from the plan, and each command may label these runs differently.
+    plan = read_json(directory / "plan.json")
+    of_panel = {run["run_id"] for run in plan.get(PANEL_RUNS, ())} - {run["run_id"] for run in plan.get("runs", ())}
+    runs = sorted(path for path in (directory / "runs").glob("*/run.json") if path.parent.name not in of_panel)
     report = own_report(directory / "report")
     for path in (*(directory / name for name in _OF_RESULTS), *runs, report.list_file):
         content = path.read_bytes() if path.is_file() else b""

@@ -82,7 +82,7 @@ def test_a_score_on_two_tables_ends_in_a_report_and_chooses_the_same_nodes_when_
     done = cli("compare", "jobs.csv", "--nodes", "nodes.csv", "--policy", "scores.py:Disk", *QUICK)
     assert done.code == 0, done.err
     assert placed("Disk") == expected_nodes()
-    sentence = "Disk read the job column wants and the node column disk."
+    sentence = "Disk read the job column wants and the node column disk, which a real scheduler would need too."
     assert sentence in " ".join(done.out.split())
     assert sentence in Path("out/report/index.html").read_text("utf-8")
 

@@ -55,4 +55,4 @@ def _pod_shares(comparison: Comparison, runs: dict[str, Run], header: str) -> Ma
             shares[policy] = cell_labels(cells[header].to_pandas()).value_counts(normalize=True)
     values: Sequence[str] = sorted({value for own in shares.values() for value in own.index}, key=natural_key)
     rows = [(policy, [Cell(f"{own.get(value, 0):.0%}") for value in values]) for policy, own in shares.items()]
-    return Matrix(f"Share of the placed pods by {header}", values, rows, "policy", "In the first replay.")
+    return Matrix(f"Share of the placed pods by {header}", values, rows, "policy", "In the first replicate.")

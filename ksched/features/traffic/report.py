@@ -17,7 +17,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.record import Assumptions
 from ksched.report.charts.curves import time_figures
 from ksched.report.charts.figure import Figure
-from ksched.report.charts.spec import Quantity, category, chart, mapped, mark, policy_lines, tooltip
+from ksched.report.charts.spec import Quantity, band_note, category, chart, mapped, mark, policy_lines, tooltip
 from ksched.report.data.measurements import kept
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.needs import feature_need
@@ -288,7 +288,7 @@ def _latency_cdf(comparison: Comparison, workload: str) -> list[Figure]:
     x = Quantity("latency", "Latency", "s", 0.001, "ms")
     whole = {"scale": {"domain": [0, 100]}}
     layers = policy_lines(comparison, frame, x, _SHARE, x_options={"scale": {"nice": False}}, y_options=whole)
-    caption = "Lost requests and the slowest 0.1% are beyond the axis. Band: range over replicates."
+    caption = f"Lost requests and the slowest 0.1% are beyond the axis.{band_note(frame)}"
     return [Figure("latency_cdf", "CDF of call latency", caption, chart(frame, layers, 230))]
 
 

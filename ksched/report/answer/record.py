@@ -161,6 +161,12 @@ class Difference:
         return is_tie(self.metric, self.value, self.other_value)
 
     @property
+    def is_tie(self) -> bool:
+        """Whether the values differ by less than 0.01%, and no test tells them apart."""
+        is_tiny = abs(self.value - self.other_value) < FEW / 100 * abs(self.other_value)
+        return self.is_zero or (is_tiny and self.evidence.significance is not Significance.SHOWN)
+
+    @property
     def is_noise(self) -> bool:
         """Whether it rounds away at three digits, or is small and has an interval that includes zero."""
         if self.overall:  # the interval is that of the measured jobs

@@ -6,7 +6,6 @@ These functions see only the :class:`Answer`. None of them claims more than its 
 from __future__ import annotations
 
 import math
-from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import pairwise
@@ -65,6 +64,7 @@ VERDICT_NAMES = {
 """Display names of the verdicts in the comparison table."""
 _MAX_NAMED = 3
 _MAX_NAMED_COLUMNS = 6
+_NEEDED = ", which a real scheduler would need too."
 _DISAGREE = "no winner without prices"
 _CAVEAT_OPENINGS = ("Not significant", "Too few replicates", "Too many ties", "No verdict, because")
 _OBSTACLES = {
@@ -162,7 +162,8 @@ def headline(answer: Answer, *, with_advice: bool = True) -> Headline:
     if len(answer.leading) == 1:
         others.append(f"{answer.leading[0]} is ahead of every other policy.")
     elif answer.leading:
-        others.append(f"{listed(answer.leading)} lead; none is significantly behind {answer.leading[0]}.")
+        first, *rest = answer.leading
+        others.append(f"{first} has the best value, but is not significantly ahead of {listed(rest)}.")
     others = _with_repeats_marked([*lead, *others])[len(lead) :]
     return Headline(_lines(lead, with_advice), _lines(others, with_advice), _paragraph(limits(answer), with_advice))
 
@@ -458,7 +459,7 @@ def _today(answer: Answer, finding: Finding) -> Iterator[str]:
 def _failed_test(result: Difference) -> bool:
     """Return whether a difference was tested, or had too few replicates that differ, and got no verdict."""
     significance = result.evidence.significance
-    if result.is_void or result.is_zero:
+    if result.is_void or result.is_tie:
         return False
     if significance in (Significance.OPEN, Significance.LIKELY):
         return not math.isnan(result.evidence.p_holm)
@@ -480,6 +481,11 @@ def _result(answer: Answer, result: Difference, values: str = "") -> str:
     if result.is_zero:
         value = pair_scale(result.unit, result.value, result.value).value(result.value)
         return f"{result.policy} has {clause(result)} as {_opponent(answer, result.other, value)}"
+    if result.is_tie:
+        value = pair_scale(result.unit, result.value, result.value).value(result.value)
+        return (
+            f"{result.policy} ties in {result.metric.noun(result.part)} with {_opponent(answer, result.other, value)}"
+        )
     values = values or _values(result)
     if result.verdict in ("better", "worse"):
         other = _opponent(answer, result.other)
@@ -506,7 +512,9 @@ def _value_texts(difference: Difference) -> tuple[str, str]:
     if difference.is_negligible:
         own, other = (f"under {FEW:g}%" if value else "0%" for value in (difference.value, difference.other_value))
         return own, other
-    shown = pair_scale(difference.unit, difference.value, difference.other_value)
+    shown = pair_scale(
+        difference.unit, difference.value, difference.value if difference.is_tie else difference.other_value
+    )
     return shown.value(difference.value), shown.value(difference.other_value)
 
 
@@ -647,6 +655,8 @@ def _rival(answer: Answer, rival: Difference, is_only: bool) -> str:
     subject = "it" if is_only else rival.policy
     if rival.verdict == "equal":
         return f"{opening}, {subject} is equal"
+    if rival.is_tie:
+        return f"{opening}, {subject} ties"
     change = _change(rival, rival.change)
     if rival.breach:
         return f"{opening}, {subject} differs by {change}{_but(answer, rival)}"
@@ -827,14 +837,19 @@ def _range(answer: Answer, result: GridResult) -> Iterator[str]:
     extremes = Change(math.nan, min(sizes), max(sizes), any(change.is_relative for change in changes))
     yield Support(f"The change ranges from {_interval(extremes, overall.unit)}.")
 
-    opposite = result.opposite
+    side = overall.verdict if overall.verdict in VERDICTS else "worse" if overall.is_worse else "better"
+    if any(not math.isnan(cell.evidence.p_holm) for cell in cells):
+        agreeing = [cell.workload for cell in cells if cell.verdict == side]
+        share = f"{len(agreeing)} of {len(cells)} {answer.workload_noun}s"
+        named = f": {'; '.join(map(answer.workloads.__getitem__, agreeing))}" if 0 < len(agreeing) < _MAX_NAMED else ""
+        yield Support(f"Tested alone, it is significantly {side} on {share}{named}.")
     for verdict in VERDICTS:
-        # Where the mean has no verdict, a cell that is worse is news on either side of it.
-        news = cells if verdict == "worse" and overall.verdict != "worse" else opposite
-        if named := [cell for cell in news if cell.verdict == verdict]:
-            yield f"Tested alone, it is significantly {verdict} on {_with_changes(answer, named)}."
-    if crossed := [cell for cell in opposite if cell.verdict not in VERDICTS]:
-        yield f"It crosses {overall.other} on {_with_changes(answer, crossed)}, without a verdict."
+        if verdict != side and (others := [cell for cell in cells if cell.verdict == verdict]):
+            yield f"It is significantly {verdict} on {_with_changes(answer, others)}."
+    if crossed := [cell for cell in result.opposite if cell.verdict not in VERDICTS]:
+        position = "ahead of" if overall.is_worse else "behind"
+        doubt = ", but not significantly" if all(cell.verdict == "undecided" for cell in crossed) else ""
+        yield f"It is {position} {overall.other} on {_with_changes(answer, crossed)}{doubt}."
     if disputed := [cell.workload for cell in cells if cell.verdict == _DISAGREE]:
         yield f"There is {_DISAGREE} on {_places(answer, disputed)}."
 
@@ -851,10 +866,17 @@ def _with_changes(answer: Answer, cells: Sequence[Difference]) -> str:
 def _counted_costs(answer: Answer, costs: Sequence[Difference]) -> str:
     """Name the metrics with the largest regressions, and count the workloads on which each is worse."""
     largest_first = sorted(costs, key=lambda cost: -cost.share)
-    counts = Counter(_direction(cost.overall or cost) for cost in largest_first)
-    named = list(counts)[:MAX_NAMED_REGRESSIONS]
-    text = listed([f"{name} on {counts[name]} of {len(answer.workloads)} {answer.workload_noun}s" for name in named])
-    if all(counts[name] == len(answer.workloads) for name in named):
+    places: dict[str, list[str]] = {}
+    for cost in largest_first:
+        places.setdefault(_direction(cost.overall or cost), []).append(cost.workload)
+    named = list(places.items())[:MAX_NAMED_REGRESSIONS]
+    total = len(answer.workloads)
+    texts = []
+    for name, workloads in named:
+        counted = f"{len(workloads)} of {total} {answer.workload_noun}s"
+        texts.append(f"{name} on {answer.workloads[workloads[0]] if len(workloads) == 1 else counted}")
+    text = listed(texts)
+    if all(len(workloads) == total for _, workloads in named):
         return text
     # The tables also show the differences that are small, or may be chance.
     return f"{text}, counting only clear differences"
@@ -1182,7 +1204,7 @@ def _columns_read(by_policy: Mapping[str, Mapping[str, Sequence[str]]]) -> Itera
             parts.append(f"the {subject} {noun} {first_of(headers, _MAX_NAMED_COLUMNS)}")
         readers.setdefault(" and ".join(parts), []).append(policy)
     if readers:
-        yield "; ".join(f"{names(policies)} read {columns}" for columns, policies in readers.items()) + "."
+        yield "; ".join(f"{names(policies)} read {columns}" for columns, policies in readers.items()) + _NEEDED
 
 
 def names(policies: Sequence[str]) -> str:

@@ -207,7 +207,8 @@ def _incomplete(comparison: Comparison) -> list[str]:
     found = []
     if comparison.failed_metrics:
         names = listed(list(comparison.failed_metrics))
-        found.append(f"Metrics omitted because they failed on a run: {names}.")
+        cause = next(iter(comparison.failed_metrics.values())).message
+        found.append(f"Metrics omitted because they failed on a run: {names}. {capitalised(cause)}.")
     results = comparison.results
     if skipped := skipped_code(results):
         found.append(f"The metrics of {listed(skipped)} did not run, so the verdict leaves them out; {CONSENT_HINT}.")

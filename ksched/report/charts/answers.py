@@ -15,7 +15,7 @@ from ksched.report.answer.differences import shown_bound
 from ksched.report.answer.record import MetricColumn
 from ksched.report.charts.curves import DEMAND, time_figures
 from ksched.report.charts.figure import NEUTRAL, Figure, Spec
-from ksched.report.charts.spec import Quantity, chart, policy_lines, time_axis
+from ksched.report.charts.spec import Quantity, band_note, chart, policy_lines, time_axis
 from ksched.report.data import weighed_nodes
 from ksched.report.data.billing import window_end_us
 from ksched.report.data.nodes_in_use import Steps, fewest_nodes
@@ -168,5 +168,5 @@ def idle(comparison: Comparison, curves: pd.DataFrame) -> list[Figure]:
     name = RESOURCE_NAMES.get(resource, resource)
     y = Quantity("idle", f"Idle {name} capacity", "%")
     layers = policy_lines(comparison, frame, DEMAND, y, x_options={"scale": {"zero": False, "nice": False}})
-    caption = "A line levels off where arriving pods no longer fit. Band: range over replicates."
+    caption = f"A line levels off where arriving pods no longer fit.{band_note(frame)}"
     return [Figure("idle", f"Idle {name} capacity as the cluster fills", caption, chart(frame, layers, 200))]

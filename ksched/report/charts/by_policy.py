@@ -294,5 +294,7 @@ def failures(comparison: Comparison, frame: pd.DataFrame) -> Figure:
         mark("rule", {"color": NEUTRAL}, x=x | {"field": "lo"}, x2={"field": "hi"}, y=y),
     ]
     spec = chart(frame, layers, 20 * len(present), panels="reason")
-    caption = "Pods that were never scheduled, by last reason. Bar: mean; line: range over replicates."
+    caption = "Pods that were never scheduled, by last reason."
+    if (frame["lo"] < frame["hi"]).any():
+        caption += " Bar: mean; line: range over replicates."
     return Figure("unscheduled", "Unscheduled pods by reason", caption, spec)

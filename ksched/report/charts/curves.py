@@ -13,6 +13,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.figure import NEUTRAL, Figure
 from ksched.report.charts.spec import (
     Quantity,
+    band_note,
     chart,
     mark,
     number,
@@ -36,7 +37,6 @@ _MEASURES = {
 }
 """The name and the title of each measure's figure."""
 DEMAND = Quantity("x", "Arrived demand", "%", axis_unit="% of capacity")
-_BAND = "Line: mean; band: range over replicates."
 _NEARLY_ALL = 0.95
 """A curve's last point is the middle of a bin, so even a whole curve ends a little before its run."""
 
@@ -69,13 +69,13 @@ def progress(comparison: Comparison, workload: str, curves: pd.DataFrame, measur
     extent = {"scale": {"zero": not trimmed, "nice": not trimmed}}
     layers = policy_lines(comparison, frame, x, y, panel="resource", x_options=extent, y_options=extent)
     caption = {
-        "allocated": f"Requests as a share of capacity. {_BAND}"
+        "allocated": f"Requests as a share of capacity.{band_note(frame)}"
         + (" Panels begin where the curves diverge." if trimmed else ""),
         "imbalance": "Standard deviation of utilisation over nodes.",
-        "stranded": "Free capacity on nodes that cannot fit a pod drawn from the workload, estimated from samples. "
-        "It is above zero in an empty cluster if some pods never fit some nodes, such as GPU pods on CPU nodes.",
+        "stranded": "Free capacity on nodes that cannot fit a pod drawn from the workload, estimated from samples.",
     }[measure]
     if measure == "stranded" and curves["empty"].max() > 0:
+        caption += " It is above zero in the empty cluster, since some pods never fit some nodes."
         frame["empty"] = curves["empty"]
         level = number("empty", y.title, aggregate="mean")
         label = {"text": "empty cluster", "color": NEUTRAL, "align": "right", "baseline": "bottom", "dy": -5}
@@ -141,9 +141,8 @@ def time_figures(
     if marks is None:
         marks = collect_marks(comparison, workload)
     marked = with_faults(spec, marks, float(frame["x"].max()), x.factor)
-    band = _BAND if (frame["lo"] < frame["hi"]).any() else ""
     ending = early_end(_all_runs(comparison, workload), float(frame["x"].max()) * x.factor)
-    return [Figure(name, title, (f"{band} {note}".strip() + ending).strip(), marked)]
+    return [Figure(name, title, (f"{band_note(frame)} {note}".strip() + ending).strip(), marked)]
 
 
 _COLOUR = "#d64545"

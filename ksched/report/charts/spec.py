@@ -217,6 +217,11 @@ def policy_colour(comparison: Comparison, present: Iterable[str]) -> Spec:
     return dict(line_styles("policy", comparison.policies, comparison.baseline, present)["color"])
 
 
+def band_note(frame: pd.DataFrame) -> str:
+    """Return the sentence that a caption needs for the bands of :func:`policy_lines`; "" if they have no width."""
+    return " Line: mean; band: range over replicates." if (frame["lo"] < frame["hi"]).any() else ""
+
+
 def policy_lines(
     comparison: Comparison,
     frame: pd.DataFrame,

@@ -37,6 +37,7 @@ _MAX_LINES = len(DASHES)
 """The lines of a panel besides the baseline's. More are divided among several panels."""
 _WIDE_RATIO = 20
 """Ratio of largest to smallest value from which the x axis is logarithmic."""
+_MIN_VISIBLE_GAP = 0.1
 _MAX_SHARED_RATIO = 5
 """Panels share their y axis unless their largest values differ by more than this factor."""
 
@@ -103,7 +104,8 @@ def _by_setting(comparison: Comparison, axis: str, points: pd.DataFrame) -> list
 def _guardrails(
     comparison: Comparison, axis: str, points: pd.DataFrame, columns: Sequence[MetricColumn]
 ) -> list[Figure]:
-    """Draw a small panel for each metric and setting."""
+    """Draw a small panel for each setting, and each metric in which the policies differ visibly."""
+    columns = [column for column in columns if _has_visible_gap(rows_of(points, column))]
     data = _metric_panels(comparison, points, columns)
     if not len(data):
         return []
@@ -112,7 +114,17 @@ def _guardrails(
         spec["columns"] = 2
         spec["spec"]["width"] = 400
     caption = f"Drawn like the primary metric against {axis}. Each panel has its own scale."
-    return [Figure(GUARDRAILS, f"Guardrail metrics against {axis}", caption, spec)]
+    return [Figure(GUARDRAILS, f"Other metrics against {axis}", caption, spec)]
+
+
+def _has_visible_gap(points: pd.DataFrame) -> bool:
+    """Return whether some panel has one line, or lines that are apart by a fair share of its height."""
+    for _, panel in points.groupby("setting"):
+        by_x = panel.groupby("x")["y"]
+        gap = (by_x.max() - by_x.min()).max()
+        if panel["line"].nunique() == 1 or gap > _MIN_VISIBLE_GAP * (panel["y"].max() - panel["y"].min()):
+            return True
+    return False
 
 
 def _metric_panels(comparison: Comparison, points: pd.DataFrame, columns: Sequence[MetricColumn]) -> pd.DataFrame:

@@ -119,7 +119,7 @@ def render(
         question=comparison.results.question,
         finding=headline(comparison.answer),
         method=scope(comparison),
-        notation=notation(comparison, has_intervals=False),
+        notation=notation(comparison, [comparison.answer.column] if multiple else main, has_intervals=False),
         explanation=[*explanation(comparison), *chain.from_iterable(map(next_steps, comparison.answer.findings))],
         context=_context(comparison),
         warnings=validity.warnings(comparison),
@@ -154,7 +154,6 @@ def render(
         failed_metrics=[str(error.message) for error in comparison.failed_metrics.values()],
         unpaired=comparison.unpaired,
         failed=_failed_table(comparison),
-        runs=[[run.run_id, *map("=".join, run.axes.items())] for run in comparison.results.finished],
         choices=_choices_table(comparison),
         provenance=_provenance(comparison),
         tested=validity.tested_text(comparison),
@@ -295,7 +294,7 @@ def _workload(
         "figures": remaining(figures or ()),
         "sections": [(part, drawn) for part, drawn in parts if drawn or part.sentences or part.tables],
         "undrawn": figures is None,
-        "divergences": [(one.sentence, _score_tables(one)) for one in divergences if one.workload == workload],
+        "divergences": _explained([one for one in divergences if one.workload == workload]),
         "unscheduled": _unscheduled_table(comparison, workload),
     }
 
@@ -344,6 +343,17 @@ def _prose_cells(*texts: object) -> list[Cell]:
     return [Cell(str(text), tone="text") for text in texts]
 
 
+def _explained(divergences: Sequence[Divergence]) -> list[tuple[str, list[Matrix]]]:
+    """Pair each divergence's sentence with those of its tables that no earlier one has shown."""
+    shown: list[Matrix] = []
+    explained = []
+    for one in divergences:
+        tables = [table for table in _score_tables(one) if table not in shown]
+        shown += tables
+        explained.append((one.sentence, tables))
+    return explained
+
+
 def _score_tables(one: Divergence) -> list[Matrix]:
     """Tabulate the scores of the relevant nodes, once for the policy and once for the baseline."""
     tables = []
@@ -354,6 +364,7 @@ def _score_tables(one: Divergence) -> list[Matrix]:
         by_node = {row["node"]: row[side] for row in one.entry["rows"]}
         plugins = list(dict.fromkeys(plugin for verdict in by_node.values() for plugin in verdict["scores"]))
         rows = [(node, _score_cells(verdict, plugins, node == chosen)) for node, verdict in by_node.items()]
+        rows.sort(key=lambda row: row[0])  # so that a decision has one table, whichever policy diverges there
         if rows:
             tables.append(Matrix(f"Scores under {judge}", [*plugins, "total"], rows, "node"))
     return tables
@@ -377,14 +388,13 @@ def _score_cells(verdict: Mapping[str, Any], plugins: Sequence[str], chosen: boo
 
 def _provenance(comparison: Comparison) -> list[tuple[str, str]]:
     results = comparison.results
-    traces = {
-        f"{run.trace.get('name', '?')} ({run.trace.get('mode', '?')}), "
-        f"content {str(run.trace.get('content_hash', '?'))[:16]}"
-        for run in results.finished
-    }
+    hashes: dict[str, str] = {}
+    for run in results.finished:  # the other replicates follow from the first
+        name = f"{run.trace.get('name', '?')} ({run.trace.get('mode', '?')})"
+        hashes.setdefault(name, str(run.trace.get("content_hash", "?"))[:16])
     versions = {_version(run) for run in results.finished}
     facts = [("ksched version", "; ".join(sorted(versions)))]
-    facts += [("trace", text) for text in sorted(traces)]
+    facts += [("trace", f"{name}, content {content}") for name, content in sorted(hashes.items())]
     kubernetes = sorted({version for run in results.finished if (version := kubernetes_of(run.facts))})
     facts.append(("scheduler model", f"kube-scheduler {' and '.join(kubernetes)}"))
     facts.append(("result schema", str(results.finished[0].facts["schema_version"])))
@@ -392,6 +402,7 @@ def _provenance(comparison: Comparison) -> list[tuple[str, str]]:
     facts += [("note", note) for note in list(notes)[:20]]
     if results.stale:
         facts.append(("omitted", f"{results.stale} older runs in this directory that the plan no longer lists"))
+    facts.append(("list the runs", "ksched results DIR"))
     facts.append(("regenerate", "ksched report DIR"))
     facts.append(("rerun", "ksched compare experiment.yaml -o DIR"))
     return facts

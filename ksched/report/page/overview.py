@@ -177,11 +177,12 @@ def _percentile_note(comparison: Comparison, columns: Sequence[MetricColumn]) ->
     return [f"Percentiles are the mean of each {comparison.replicate_name}'s percentile."]
 
 
-def notation(comparison: Comparison, *, has_intervals: bool = True) -> str:
+def notation(comparison: Comparison, columns: Sequence[MetricColumn], *, has_intervals: bool = True) -> str:
     """Say in one sentence what the numbers after a table's values are."""
     if not len(comparison.frame):
         return ""
-    text = f"Each value is followed by its change from {comparison.baseline} (pp: percentage points)."
+    has_shares = any(comparison.metrics[column.metric].unit_of(column.part) == "%" for column in columns)
+    text = f"Each value is followed by its change from {comparison.baseline}{' (pp: percentage points)' * has_shares}."
     if comparison.frame["p_typical"].isna().all():
         return text
     if not has_intervals:

@@ -17,11 +17,11 @@ from ksched.report.answer.columns import columns_of, headline_columns
 from ksched.report.answer.differences import VERDICTS, from_baseline, is_marked_incomparable, is_of_subset
 from ksched.report.answer.record import Difference, MetricColumn
 from ksched.report.answer.sentences import VERDICT_NAMES, caveat
-from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import (
     Scale,
     change_text,
     in_unit_of,
+    listed,
     p_text,
     range_text,
     scale,
@@ -37,7 +37,11 @@ OTHER_PODS = "\N{DAGGER}"
 OTHER_PODS_LEGEND = f"{OTHER_PODS} policy vs baseline over the pods, jobs and replicates with a value under both"
 UNEQUAL_WORK = "\N{DOUBLE DAGGER}"
 _MAX_REASONS = 4
-_P_VALUES = {"p_typical": "unadjusted p", "p_holm": "Holm-adjusted p", "p_variants": "p among variants"}
+_P_VALUES = {
+    "p_typical": "unadjusted p",
+    "p_holm": "Holm-adjusted p",
+    "p_variants": "p adjusted for the choice among variants",
+}
 
 
 @dataclass(frozen=True)
@@ -125,7 +129,7 @@ def column_scale(comparison: Comparison, columns: Sequence[MetricColumn], worklo
     # A difference that the answer names must be visible, and so must one that has a verdict.
     for finding in comparison.answer.findings:
         for named in (finding.result, finding.rival, *finding.named_costs, *finding.rival_costs):
-            if named and named.column in columns and named.workload in workloads and not named.is_zero:
+            if named and named.column in columns and named.workload in workloads and not named.is_tie:
                 shown = separating(shown, named.value, named.other_value)
     for policy, workload, column in itertools.product(comparison.policies, workloads, columns):
         row = comparison.row(policy, workload, column.metric, column.part)
@@ -188,7 +192,7 @@ def metric_cell(
     verdict = verdict_text(difference)
     if verdict and (counts := replicate_counts(difference)):
         verdict += f" ({counts})"
-    between = change_text(difference.readable_change, shown)
+    between = "tie" if difference.is_tie else change_text(difference.readable_change, shown)
     typical = "" if evidence.typical is None else change_text(evidence.typical, shown)
     # The values come from the cells that are tested, so a second estimate of their change would only confuse.
     if evidence.typical is not None and comparison.replicate_name == CELL:
@@ -201,6 +205,7 @@ def metric_cell(
     p_values = {label: "" if math.isnan(row[key]) else p_text(row[key]) for key, label in _P_VALUES.items()}
     test = {"verdict": verdict, "95% CI": interval, **p_values, "note": str(row["note"])}
     hint = "; ".join(f"{label}: {text}" for label, text in test.items() if text)
+    hint = re.sub(r"\((\d+)/(\d+)/(\d+)\)", r"(\1 better, \2 tied, \3 worse)", hint)
     cell = Cell(own, between + work_mark, difference.verdict, hint, verdict, typical, interval=interval, test=test)
     # The interval of a resampled trace belongs to its own change.
     if evidence.is_resampled and evidence.typical and evidence.typical.is_relative == difference.change.is_relative:
@@ -234,7 +239,13 @@ def legends(comparison: Comparison, shown: Collection[tuple[str, MetricColumn]] 
     texts = []
     if any(is_of_subset(comparison, row) for row in rows):
         texts.append(OTHER_PODS_LEGEND)
-    reasons = list(dict.fromkeys(row["why_incomparable"] for row in rows if is_marked_incomparable(comparison, row)))
+    by_fault: dict[str, list[str]] = {}
+    for reason in dict.fromkeys(row["why_incomparable"] for row in rows if is_marked_incomparable(comparison, row)):
+        policy = max((name for name in comparison.policies if reason.startswith(f"{name} ")), key=len, default="")
+        by_fault.setdefault(reason.removeprefix(policy), []).append(policy)
+    reasons = [
+        first + fault + (f" (also {listed(others)})" if others else "") for fault, (first, *others) in by_fault.items()
+    ]
     if len(reasons) > _MAX_REASONS:
         reasons[_MAX_REASONS:] = ["comparison.csv has the reason for each"]
     if reasons:
@@ -335,28 +346,24 @@ def whole(comparison: Comparison) -> bool:
 
 
 def metric_rows(comparison: Comparison, workload: str) -> list[MetricRows]:
-    """Tabulate every metric that has a value; reasons have a table of their own."""
+    """Tabulate the primary metrics, and the others in which policies differ. Reasons have a table of their own."""
     defined = comparison.per_run[comparison.per_run["workload"] == workload].dropna(subset=["value"])
     first = None if whole(comparison) else {(c.metric, c.part) for c in headline_columns(comparison)}
     found: list[MetricRows] = []
-    before = ""
     sizes = defined.assign(value=defined["value"].abs()).groupby(["metric", "part"], sort=False)["value"].mean()
     for (metric, part), size in zip(sizes.index, sizes, strict=True):
         if metric == "unscheduled_by_reason" or (first is not None and (metric, part) not in first):
             continue
         definition = comparison.metrics[metric]
-        if not size and definition.parts_default == 0:  # a pool or an owner of another workload
-            continue
+        is_primary = (metric, part) in comparison.primary
         shown = scale(definition.unit_of(part), size)
         if definition.unit == "s":  # all times in one unit
-            shown = Scale(1.0, scale("", size).digits + (3 if 0 < size < 1 else 0), " s")
-        # Do not repeat the metric name from the row above: label further parts by part name only.
-        title = RESOURCE_NAMES.get(part, part) if metric == before else definition.heading(part)
-        unit = f" ({shown.suffix.strip()})" if shown.suffix else ""
-        tested = ", primary" if (metric, part) in comparison.primary else ""
-        before = metric
+            shown = Scale(1.0, scale("", size).digits + (size < 1), " s")
         rows = _rows(comparison, workload, (metric, part), shown)
-        found.append(MetricRows(f"{title}{unit}{tested}", definition.meaning, rows))
+        is_equal = len(comparison.policies) > 1 and len(rows[0]) == 2
+        if is_primary or (size and not is_equal):
+            title = with_unit(definition.heading(part), shown.suffix.strip()) + ", primary" * is_primary
+            found.append(MetricRows(title, definition.meaning, rows))
     return found
 
 

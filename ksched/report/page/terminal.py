@@ -91,7 +91,8 @@ def full_summary(
         is_long = len(comparison.cells) > MAX_WRAPPED_ROWS
         for table in _tables(tests, width)[: 1 if is_long else None]:
             parts += [table, ""]
-    notes = [scope(comparison), notation(comparison), *table_notes(comparison, comparison.answer.columns)]
+    columns = comparison.answer.columns
+    notes = [scope(comparison), notation(comparison, columns), *table_notes(comparison, columns)]
     notes += [f"{text}." for text in legends(comparison) if text[0] in printed]
     parts.append(Text(" ".join(filter(None, notes)), style="dim"))
     return Group(*parts, *divergence_lines(comparison, divergence))

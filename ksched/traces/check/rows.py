@@ -59,9 +59,7 @@ def heavy_tail(trace: Trace) -> Iterator[Finding]:
     tail = np.sort(seconds)[::-1][: max(len(seconds) // 20, 2)]
     alpha = float(1 / np.mean(np.log(tail[:-1] / tail[-1]))) if tail[0] > tail[-1] else float("inf")
     spread = float(seconds.var() / seconds.mean() ** 2)
-    text = f"the largest 1 % of pods hold {share:.0%} of the {resource} time; run times have C2 {spread:.3g}"
-    if np.isfinite(alpha):
-        text += f" and tail index {alpha:.2f}"
+    text = f"the largest 1% of the pods take {share:.0%} of the {resource.upper()} time"
     heavy = share > TAIL_SHARE or alpha < 1
     if heavy:
         text += ": a few pods dominate every mean, so use many replicates and compare medians too"

@@ -256,7 +256,7 @@ def test_ranks_name_all_who_lead() -> None:
     found = ranks(comparison, answer_column(comparison))
     assert found.workloads == 8 and found.policies[-1] == "default" and found.ranks[-1] == 3.0
     assert finding(comparison) == Mentions(
-        "all 8 settings", "one is better than default", "one and two lead", "none is significantly behind one"
+        "all 8 settings", "one is better than default", "one has the best value", "not significantly ahead of two"
     )
     few = invented({"t0": workload(0), "t1": workload(1)})
     assert ranks(few, answer_column(few)) is None

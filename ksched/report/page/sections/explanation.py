@@ -20,7 +20,7 @@ from ksched.report.answer.selection import costs_against
 from ksched.report.answer.sentences import costs_text
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure, Spec
 from ksched.report.charts.spec import Quantity, category, change_name, chart, mark, tooltip, with_note
-from ksched.report.page.numbers import NOTHING, Scale, capitalised, scale
+from ksched.report.page.numbers import Scale, capitalised, rounds_away, scale
 from ksched.report.page.overview import MAX_NAMED
 from ksched.report.page.record_check import record_sentences
 from ksched.report.page.sections.times import is_side_effect
@@ -213,12 +213,13 @@ def bounds_section(comparison: Comparison, workload: str) -> Section | None:
             value = comparison.mean(policy, workload, column.metric, column.part)
             closed = gap_closed(comparison, policy, workload, column, bound)
             records.append((policy, f"{column.metric}.{column.part}".rstrip("."), value, bound, closed))
-            share = NOTHING if math.isnan(closed) else f"closes {closed:,.0%}".replace("-", "\N{MINUS SIGN}")
+            base = comparison.mean(comparison.baseline, workload, column.metric, column.part)
+            share = f"closes {closed:.0%}" if closed > 0 and not rounds_away(base, bound) else ""
             cells.append(Cell(scales[column].value(value), "" if policy == comparison.baseline else share))
         rows.append((policy, cells))
     declared = {column: comparison.metrics[column.metric].bound for column in bounds}
     note = "; ".join(f"{column_name(comparison, column)}: {one.meaning}" for column, one in declared.items() if one)
-    note = f"Closes: share of the baseline's gap. {capitalised(note)}."
+    note = f"Closes: the share of the baseline's distance to the bound that a policy saves. {capitalised(note)}."
     table = Matrix("", [column.title for column in bounds], rows, "policy", note)
     data = pd.DataFrame(records, columns=["policy", "metric", "value", "bound", "gap_closed"])
     return Section("Lower bounds", tables=[table], data={"bounds": data})

@@ -17,11 +17,17 @@ from ksched.report.page.tables import Cell, Matrix, Section, metric_table, part_
 from ksched.report.views.node_use import first_replicate
 
 WAITING, SLOWDOWN = "waiting_by_class_mean", "slowdown_by_class_mean"
+_OPPOSITES = (("GPU", "CPU"), ("small", "large"), ("short", "long"))
 
 
 def classes_section(comparison: Comparison, workload: str) -> Section:
-    """Compare waiting times by job class."""
-    heads = {name: f"{name} jobs" for name in CLASSES}
+    """Compare waiting times by job class. A class whose counterpart is empty has all jobs, and is left out."""
+    heads = {}
+    for pair in _OPPOSITES:
+        if all(comparison.mean(comparison.baseline, workload, WAITING, name) >= 0 for name in pair):
+            heads |= {name: f"{name} jobs" for name in pair}
+    if not heads:
+        return Section("Results by job class")
     limits = f"Small: {CLASSES['small'].removesuffix(', over all pods of the job')}. Short: {CLASSES['short']}."
     slowdown = comparison.metrics[SLOWDOWN].heading() if SLOWDOWN in comparison.metrics else ""
     return Section(
@@ -81,12 +87,14 @@ def _names(comparison: Comparison, workload: str, by: str) -> list[str]:
 
 
 def _waits(comparison: Comparison, workload: str, by: str, names: list[str]) -> Matrix:
+    def waits(statistic: str, name: str) -> list[float]:
+        return [comparison.mean(one, workload, f"waiting_by_{by}_{statistic}", name) for one in comparison.policies]
+
+    shown = shared_scale("s", [mean for name in names for mean in waits("mean", name)]).value
     rows = []
     for name in names:
-        means = [comparison.mean(policy, workload, f"waiting_by_{by}_mean", name) for policy in comparison.policies]
-        tails = [comparison.mean(policy, workload, f"waiting_by_{by}_p99", name) for policy in comparison.policies]
-        shown = shared_scale("s", means).value
-        rows.append((name, [Cell(shown(mean), f"p99 {shown(tail)}") for mean, tail in zip(means, tails, strict=True)]))
+        pairs = zip(waits("mean", name), waits("p99", name), strict=True)
+        rows.append((name, [Cell(shown(mean), f"p99 {shown(tail)}") for mean, tail in pairs]))
     note = "Mean over jobs; one that never started counts until the end of the run."
     if len(comparison.seeds) > 1 and workload not in comparison.of_whole_replays:
         note += f" Each {comparison.replicate_name} with jobs of the {by} counts equally."

@@ -16,7 +16,7 @@ from ksched.report.answer.columns import columns_of
 from ksched.report.answer.differences import from_baseline
 from ksched.report.answer.record import Difference
 from ksched.report.charts.figure import Figure
-from ksched.report.charts.spec import Quantity, chart, mark, policy_lines, policy_styles, tooltip
+from ksched.report.charts.spec import Quantity, band_note, chart, mark, policy_lines, policy_styles, tooltip
 from ksched.report.data import column_arrays
 from ksched.report.data.job_classes import Floats
 from ksched.report.data.measurements import kept
@@ -34,7 +34,7 @@ def times_section(comparison: Comparison, workload: str) -> Section:
     drawn = []
     if len(waits := _distribution(comparison, workload, _waits)):
         lowest = math.floor(min(90.0, float(waits["lo"].min())) / 10) * 10
-        caption = "Pods that never started keep it below 100%. Band: range over replicates."
+        caption = _caption(waits, "Pods that never started")
         spec = _curves(comparison, waits, _time(comparison, "Wait", MEAN_WAIT), "Pods", lowest)
         drawn.append(Figure("wait_cdf", "CDF of wait per pod", caption, spec))
     tails = (("wait_tail", "job wait", MEAN_WAIT, _job_waits), ("completion_tail", "JCT", MEAN_JCT, _completed))
@@ -49,13 +49,19 @@ def jct_section(comparison: Comparison, workload: str) -> Section | None:
     """Compare the distributions of JCT in timed replays."""
     if not len(done := _distribution(comparison, workload, _jcts)):
         return None
-    caption = "Services and unfinished jobs keep it below 100%. Band: range over replicates."
+    caption = _caption(done, "Services and unfinished jobs")
     spec = _curves(comparison, done, _time(comparison, "JCT", MEAN_JCT), "Jobs", 0)
     figure = Figure("jct_cdf", "CDF of JCT", caption, spec)
     columns = columns_of(comparison, [(f"job_completion_{name}", "") for name in ("mean", "p50", "p99")])
     differences = [from_baseline(comparison, p, workload, c) for p in comparison.policies[1:] for c in columns]
     is_open = any(one and is_side_effect(one, one.other_value) for one in differences)
     return Section("Distribution of JCT", figures=[figure], is_open=is_open)
+
+
+def _caption(frame: pd.DataFrame, lacking: str) -> str:
+    """Explain a CDF's bands, and name what is ``lacking`` if a curve ends below 100%."""
+    is_whole = np.allclose(frame.groupby("policy")["share"].max(), 100)
+    return (("" if is_whole else f"{lacking} keep it below 100%.") + band_note(frame)).strip()
 
 
 def is_side_effect(difference: Difference, jct_s: float) -> bool:

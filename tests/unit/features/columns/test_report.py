@@ -94,7 +94,7 @@ def test_the_report_names_the_columns_that_were_read_and_splits_by_them(tmp_path
     jobs = job_table().assign(**{f"other{n}": [n, n + 1] * 20 for n in range(4)})
     jobs["weight"] = jobs.pop("weight")
     result = evaluated({"default": {}, "mine": Heaviest, "ssd": OnSsd}, jobs)
-    sentence = "mine read the job column weight; ssd read the node column disk."
+    sentence = "mine read the job column weight; ssd read the node column disk, which a real scheduler would need too."
     comparison = ksched.compare(result.results)
     assert sentence in str(comparison.answer)
 
