@@ -213,4 +213,5 @@ def _nodes_by_time(source: Source, cluster: AssembledCluster) -> Iterator[tuple[
         return
     yield from ((0, node) for node in source.nodes())
     for change in source.node_changes:
-        yield from ((change.time_ns, obj) for obj in change.objects if isinstance(obj, Node))
+        if change.action in ("join", "change"):  # the others repeat a version, which would count as a further node
+            yield from ((change.time_ns, obj) for obj in change.objects if isinstance(obj, Node))

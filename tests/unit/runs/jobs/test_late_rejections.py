@@ -69,3 +69,10 @@ def test_in_lockstep_a_member_that_waits_for_data_holds_the_others_back():
     nodes = [{"name": name, "cpu": 4} for name in "ab"]
     pods = replay("FirstFit", jobs, nodes, edges=edges, run_time={"gangs": "lockstep"}).table("pods")
     assert pods[pods.job == "train"].t_end_us.tolist() == [160e6, 160e6]
+
+
+def test_a_node_that_leaves_counts_once_for_a_gang():
+    jobs = [job("gang", 0, 8, pods=2, gang_min=2), job("next", 10, 1, pods=1, gang_min=1)]
+    table = jobs_of(replay("fcfs", jobs, NODES))
+    assert table.reason["gang"] == "Rejected: the gang exceeds the empty cluster"
+    assert table.wait_s["next"] == 0
