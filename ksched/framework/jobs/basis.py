@@ -234,7 +234,8 @@ class PlanBasis:
         if self._topology is None or not hasattr(self._topology.instance, "required_domains"):
             return self.domains(job)
         pods = [job.template, *job.pods.values()]
-        required: list[BoolArray] | None = self._topology.call("required_domains", pods, self.nodes)
+        nodes = NodeView(self.capacity.table)  # self.nodes is that of the last plan, and nodes may have left since
+        required: list[BoolArray] | None = self._topology.call("required_domains", pods, nodes)
         return required or self.domains(job)
 
     def obstacle(self, job: Job) -> str | None:

@@ -76,3 +76,11 @@ def test_a_node_that_leaves_counts_once_for_a_gang():
     table = jobs_of(replay("fcfs", jobs, NODES))
     assert table.reason["gang"] == "Rejected: the gang exceeds the empty cluster"
     assert table.wait_s["next"] == 0
+
+
+def test_a_gang_with_a_required_rack_survives_the_loss_of_a_node():
+    policy = {"plugins": ["TopologyAware"], "args": {"TopologyAware": {"levels": ["rack", "node"], "required": "rack"}}}
+    nodes = [NODES[0] | {"rack": "a"}, NODES[1] | {"rack": "b"}]
+    gang = [job("gang", 200, cpu, task=task, gang_min=2) for task, cpu in enumerate([1, 2, 3])]
+    table = jobs_of(replay(policy, [job("first", 0, 1, task=0, gang_min=1), *gang], nodes))
+    assert table.state.tolist() == ["completed", "completed"]
