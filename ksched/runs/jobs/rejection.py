@@ -84,14 +84,25 @@ class LateRejections:
         if not self._has_lost_nodes:
             self._has_lost_nodes = True
             self._cluster.pod_observers.added.append(self._pod_added)
+            self._ledger.on_closed.append(self._replica_closed)
         for attempt in self._ledger.attempts.values():
             if not attempt.node:
                 self._pod_added(attempt.pod)
 
     def _pod_added(self, pod: Pod, t_us: int = 0) -> None:
+        self._doubt(pod.metadata.annotations.get(WORKLOAD_ANNOTATION, ""))
+
+    def _replica_closed(self, arrival: Arrival) -> None:
+        """Test the rest of a gang, which is not given up while a member runs."""
+        gang = self._ledger.gang_of(arrival)
+        if gang is not None and gang.members:
+            member = next(iter(gang.members.values()))
+            self._doubt(member.arrival.workload)
+
+    def _doubt(self, workload: str) -> None:
         if not self._doubtful:
             self._kernel.call_later(0, self._test_doubtful, priority=OBSERVE)
-        self._doubtful[pod.metadata.annotations.get(WORKLOAD_ANNOTATION, "")] = None
+        self._doubtful[workload] = None
 
     def _test_doubtful(self) -> None:
         workloads, self._doubtful = self._doubtful, {}
@@ -123,7 +134,8 @@ class LateRejections:
         if self._end.makes_progress():
             return
         for job in [row.job for row in self._planner.store.rows if row.waits]:
-            replicas = self._waiting_job(job.template.workload)
+            pod = next(iter(job.pods.values()), job.template)  # the template's own workload may have ended
+            replicas = self._waiting_job(pod.workload)
             if not replicas or (reason := self._planner.obstacle(job)) is None:
                 continue
             rested_ns = max(self._end.awaited_change() + 1, replicas[0].arrival.time_ns) + self._rest_ns

@@ -84,3 +84,24 @@ def test_a_gang_with_a_required_rack_survives_the_loss_of_a_node():
     gang = [job("gang", 200, cpu, task=task, gang_min=2) for task, cpu in enumerate([1, 2, 3])]
     table = jobs_of(replay(policy, [job("first", 0, 1, task=0, gang_min=1), *gang], nodes))
     assert table.state.tolist() == ["completed", "completed"]
+
+
+@pytest.mark.parametrize("run_s", [10, 5000], ids=["idle", "busy"])
+def test_the_last_member_of_a_gang_is_given_up_if_its_only_node_has_left(run_s):
+    on_small = {"node_selector": "kubernetes.io/hostname=small"}
+    gang = [job("gang", 0, 1, 500, task=task, gang_min=2, **on_small) for task in range(2)]
+    gang.append(job("gang", 0, 8, 500, task=2, gang_min=2))
+    others = [job("other", 0, 1, run_s, task=0, gang_min=1, **on_small), job("next", 600, 1, task=0, gang_min=1)]
+    table = jobs_of(replay("fcfs", gang + others, NODES))
+    assert table.loc["gang", ["state", "reason"]].tolist() == ["killed", "Given up: Insufficient cpu"]
+    assert table.loc["next", ["state", "wait_s"]].tolist() == ["completed", 0]
+
+
+def test_the_last_member_of_a_gang_is_given_up_if_no_rack_holds_it():
+    policy = {"plugins": ["TopologyAware", "Fifo"], "args": {"Fifo": {"headOfLine": True}}}
+    policy["args"]["TopologyAware"] = {"levels": ["rack", "node"], "required": "rack"}
+    nodes = [{"name": "small", "cpu": 4, "rack": "a"}, {"name": "large", "cpu": 8, "rack": ""}]
+    gang = [job("gang", 0, cpu, task=task, gang_min=2) for task, cpu in enumerate([1, 1, 8])]
+    table = jobs_of(replay(policy, [*gang, job("next", 600, 1, task=0, gang_min=1)], nodes))
+    assert table.loc["gang", ["state", "t_end_us"]].tolist() == ["killed", 10e6]
+    assert table.wait_s["next"] == 0
