@@ -81,9 +81,9 @@ def test_a_node_that_leaves_counts_once_for_a_gang():
 def test_a_gang_with_a_required_rack_survives_the_loss_of_a_node():
     policy = {"plugins": ["TopologyAware"], "args": {"TopologyAware": {"levels": ["rack", "node"], "required": "rack"}}}
     nodes = [NODES[0] | {"rack": "a"}, NODES[1] | {"rack": "b"}]
-    gang = [job("gang", 200, cpu, task=task, gang_min=2) for task, cpu in enumerate([1, 2, 3])]
-    table = jobs_of(replay(policy, [job("first", 0, 1, task=0, gang_min=1), *gang], nodes))
-    assert table.state.tolist() == ["completed", "completed"]
+    gang = [job("gang", 0, cpu, 500, task=task, gang_min=2) for task, cpu in enumerate([2, 3, 1])]
+    table = jobs_of(replay(policy, gang, nodes, replay={"expand": "pods"}))
+    assert table.loc["gang", ["state", "restarts"]].tolist() == ["completed", 3]
 
 
 @pytest.mark.parametrize("run_s", [10, 5000], ids=["idle", "busy"])
