@@ -138,7 +138,7 @@ class LateRejections:
             replicas = self._waiting_job(pod.workload)
             if not replicas or (reason := self._planner.obstacle(job)) is None:
                 continue
-            rested_ns = max(self._end.awaited_change() + 1, replicas[0].arrival.time_ns) + self._rest_ns
+            rested_ns = max(self._end.awaited_change() + 1, replicas[0].submitted_ns) + self._rest_ns
             if rested_ns > self._kernel.now:
                 self._check_at(max(rested_ns, self._kernel.now + SECOND))
                 return
@@ -157,7 +157,7 @@ class LateRejections:
 
     def _give_up(self, replicas: list[Replica], reason: str) -> None:
         arrivals = {id(replica.arrival): replica.arrival for replica in replicas}
-        has_waited = replicas[0].arrival.time_ns < self._kernel.now
+        has_waited = replicas[0].submitted_ns < self._kernel.now
         for replica in replicas:
             self._ledger.give_up(replica, f"{GIVEN_UP if has_waited else REJECTED}: {reason}")
         for arrival in arrivals.values():

@@ -105,3 +105,10 @@ def test_the_last_member_of_a_gang_is_given_up_if_no_rack_holds_it():
     table = jobs_of(replay(policy, [*gang, job("next", 600, 1, task=0, gang_min=1)], nodes))
     assert table.loc["gang", ["state", "t_end_us"]].tolist() == ["killed", 10e6]
     assert table.wait_s["next"] == 0
+
+
+def test_a_job_that_is_released_after_its_only_node_has_left_is_rejected():
+    parent = job("parent", 0, 1, 200, node_selector="kubernetes.io/hostname=small")
+    table = jobs_of(replay("fcfs", [parent, job("wide", 0, 8, after="parent")], NODES))
+    assert table.reason["wide"].startswith("Rejected")
+    assert pd.isna(table.wait_s["wide"])
