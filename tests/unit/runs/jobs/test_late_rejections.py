@@ -112,3 +112,10 @@ def test_a_job_that_is_released_after_its_only_node_has_left_is_rejected():
     table = jobs_of(replay("fcfs", [parent, job("wide", 0, 8, after="parent")], NODES))
     assert table.reason["wide"].startswith("Rejected")
     assert pd.isna(table.wait_s["wide"])
+
+
+@pytest.mark.parametrize("keys", [{}, {"cluster": {"full_model": True}}], ids=str)
+def test_nothing_is_deleted_after_the_end_of_a_stalled_run(keys):
+    result = replay("default", [job("a", 0, 4, 50), job("wide", 30, 9)], NODES, replay={"unfit_jobs": "wait"}, **keys)
+    assert result.table("pods")["t_deleted_us"].isna().all()
+    assert result.table("nodes")["t_remove_us"].isna().all()
