@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -87,6 +85,7 @@ def replica_table(submitted: pa.Table, pods: pa.Table, rows: Ints, t_end_us: int
     useful, wasted = (attempts.sum(floats(pods[name])) for name in ("useful_s", "wasted_s"))
     # Checkpoints of a lost replica are worthless. A service has no end to reach, so its time counts.
     discarded = lost & ~np.isnan(floats(submitted["nominal_s"]))
+    is_rejected = _begins_with(submitted["reason"], states.REJECTED)
     return pa.table(
         {
             **{name: submitted[name] for name in ("job", "workload", "replica", "t_submit_us")},
@@ -95,7 +94,7 @@ def replica_table(submitted: pa.Table, pods: pa.Table, rows: Ints, t_end_us: int
             "t_end_us": submitted["t_end_us"],
             "state": _state_column(state),
             "reason": pc.coalesce(submitted["reason"], last_reason),
-            "wait_s": nullable_floats(np.where(_is_rejected(submitted["reason"]), np.nan, wait_us / US_PER_S)),
+            "wait_s": nullable_floats(np.where(is_rejected, np.nan, wait_us / US_PER_S)),
             "nominal_s": submitted["nominal_s"],
             "restarts": np.maximum(attempts.sizes - 1, 0).astype(np.int32),
             "preemptions": attempts.sum(preempted).astype(np.int32),
@@ -106,8 +105,9 @@ def replica_table(submitted: pa.Table, pods: pa.Table, rows: Ints, t_end_us: int
     )
 
 
-def _is_rejected(reasons: pa.ChunkedArray) -> Any:
-    return np.asarray(pc.fill_null(pc.starts_with(reasons.cast(pa.string()), states.REJECTED), False), dtype=np.bool_)
+def _begins_with(reasons: pa.ChunkedArray, *prefixes: str) -> Bools:
+    matches = pc.match_substring_regex(reasons.cast(pa.string()), f"^({'|'.join(prefixes)})")
+    return np.asarray(pc.fill_null(matches, False), dtype=np.bool_)
 
 
 def job_table(replicas: pa.Table) -> pa.Table:
@@ -119,10 +119,13 @@ def job_table(replicas: pa.Table) -> pa.Table:
     lost = is_in(replicas["state"], states.LOST)
     first_lost = jobs.first(lost & (ends == jobs.min(np.where(lost, ends, NEVER))[jobs.codes]))
     completed = jobs.sum(replica_state == _CODE[states.COMPLETED]) == jobs.sizes
+    # Some of its tasks may have run, although no node fits the others.
+    is_cut_short = jobs.sum(_begins_with(replicas["reason"], states.REJECTED, states.GIVEN_UP)) > 0
+    ended_state = np.where(is_cut_short, _CODE[states.KILLED], _CODE[states.DELETED])
     state = np.select(
         [first_lost >= 0, completed, started == NEVER, ended == NEVER],
         [replica_state[first_lost], _CODE[states.COMPLETED], _CODE[states.NEVER_STARTED], _CODE[states.STILL_RUNNING]],
-        _CODE[states.DELETED],
+        ended_state,
     )
     first_reason = jobs.first(np.asarray(pc.is_valid(replicas["reason"]), dtype=np.bool_))
     ideal_ends = (submits - submitted[jobs.codes]) / US_PER_S + floats(replicas["nominal_s"])

@@ -119,3 +119,9 @@ def test_nothing_is_deleted_after_the_end_of_a_stalled_run(keys):
     result = replay("default", [job("a", 0, 4, 50), job("wide", 30, 9)], NODES, replay={"unfit_jobs": "wait"}, **keys)
     assert result.table("pods")["t_deleted_us"].isna().all()
     assert result.table("nodes")["t_remove_us"].isna().all()
+
+
+@pytest.mark.parametrize("nodes", [NODES[:1], NODES], ids=["rejected", "given up"])
+def test_a_job_with_a_task_that_cannot_run_is_not_counted_as_deleted(nodes):
+    jobs = [job("first", 0, 8, 500, task=0), job("mixed", 10, 1, 50, task=0), job("mixed", 10, 8, task=1)]
+    assert jobs_of(replay("default", jobs, nodes)).state["mixed"] == "killed"
