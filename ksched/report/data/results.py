@@ -381,9 +381,12 @@ class RunTables:
         ends = seconds(self.replicas["t_end_us"])
         placed_s = np.minimum(seconds(pods["t_end_us"]), ends[rows]) - seconds(pods["t_scheduled_us"])
         wait_s = ends - seconds(self.replicas["t_submit_us"]) - np.bincount(rows, placed_s.clip(0), len(ends))
+        wait_s[self.replicas["wait_s"].isna().to_numpy()] = np.nan  # rejected
         self.replicas = self.replicas.assign(wait_s=wait_s.round(6).clip(0))
-        longest_s = self.replicas.groupby("job")["wait_s"].max()
-        self.job_records = self.job_records.assign(wait_s=longest_s[self.job_records["job"]].to_numpy())
+        longest_s = self.replicas.groupby("job")["wait_s"].max()[self.job_records["job"]].to_numpy()
+        self.job_records = self.job_records.assign(
+            wait_s=np.where(self.job_records["wait_s"].isna(), np.nan, longest_s)
+        )
 
     @property
     def with_warm_up(self) -> RunTables:

@@ -4,6 +4,7 @@ import pytest
 
 import ksched
 from ksched.report.answer.differences import bound_of
+from ksched.report.data.results import RunTables
 from tests.unit.features.usage.traces import Replica, replay, trace_of, values
 
 pytestmark = pytest.mark.slow
@@ -37,6 +38,13 @@ def test_only_oversized_requests_give_a_saving(request_cores, nodes_today):
 def test_a_wait_before_the_rollout_does_not_count():
     replicas = [Replica("early", {0: (1, 1)}, cpu=4, end=9100), Replica("web", {1: (1, 1)}, submit=1, end=20_000)]
     assert values(replay(trace_of(*replicas, LAST), **KEYS), "job_wait_mean") == pytest.approx([100 / 3])
+
+
+def test_a_job_that_is_rejected_after_the_rollout_has_no_wait():
+    wide = Replica("wide", cpu=64, submit=9500, run=10)
+    tables = RunTables(replay(trace_of(Replica("web", end=20_000), wide, LAST), **KEYS).results.finished[0]).measured
+    for table in (tables.replicas, tables.job_records):
+        assert table["job"][table["wait_s"].isna()].tolist() == ["wide"]
 
 
 def test_only_a_guaranteed_pod_can_lose_that_class():
