@@ -43,6 +43,7 @@ class JobPlanner(PlanBasis):
             self.leaving = {uid: pod for uid, pod in self.leaving.items() if pod.expires > now}
         if self.owners is not None:
             self.owners.refresh()
+        self.store.renew_quorums()
         self.store.sync(now)
         self.reset_room()
         plan = self.call_policies(now)

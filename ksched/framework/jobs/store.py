@@ -25,7 +25,7 @@ from ksched.objects import CPU
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION
 from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF, ScalingCurve
 from ksched.objects.wellknown import MODEL, QUEUE_LABEL, TENANT_LABEL, USER_LABEL, WORKLOAD_ANNOTATION
-from ksched.tables import PodView
+from ksched.tables import NODE, PodView
 from ksched.tables.arrays import BoolArray, IntArray
 from ksched.tables.run_times import pace_on
 from ksched.tables.unknown_names import note, note_run_time
@@ -169,6 +169,10 @@ class JobStore:
         """The jobs that changed since ``cycle.queue`` last listed their pods; None for all."""
         self._hidden: set[Job] = set()
         """The jobs that are left out of the job table."""
+        self._choosing: dict[Job, None] = {}
+        """The gangs without a node whose first pods were chosen as a quorum that fits the nodes."""
+        self._chosen_for = (-1, -1)
+        """The version of those nodes."""
         self.graph = GraphStore(capacity, self._jobs_with_pods)
         self.speeds = JobSpeeds(capacity.table)
         self.priorities: set[int] = set()
@@ -425,6 +429,7 @@ class JobStore:
         if job.replacement_key is not None:
             self._stop_expecting(job)
         self.stalled.discard(job)
+        self._choosing.pop(job, None)
         self.changed.pop(job.row, None)
         self._unlist(job.row)
         del self.by_key[job.key]
@@ -489,7 +494,9 @@ class JobStore:
         job.own = len(own_pods)
         job.min_size = quorum(self._objects, job.template)
         is_uniform = job.shapes.count(job.shapes[0]) == job.own
+        self._choosing.pop(job, None)
         if not (is_uniform or job.nodes) and job.min_size < job.own:
+            self._choosing[job] = None
             # Plans start the first pods of a job, so those have to be a quorum that can run.
             order = self.capacity.quorum_first(job.shapes, job.min_size, self.domains(job))
             job.pods = {own_pods[at].uid: own_pods[at] for at in order} | job.pods
@@ -557,6 +564,16 @@ class JobStore:
         job.row.done_s_rate *= min((pace.speed for pace in paces), default=1.0)
         if is_start:
             job.row.works_since = now + round(max((pace.added_s for pace in paces), default=0) * SECOND)
+
+    def renew_quorums(self) -> None:
+        """Let the next :meth:`sync` choose the quorums of waiting gangs again, if the nodes have changed."""
+        if not self._choosing:
+            return
+        table = self.capacity.table
+        version = (table.structure, table.logs[NODE].position)
+        if version != self._chosen_for:
+            self._chosen_for = version
+            self.dirty |= self._choosing
 
     def follow_speeds(self) -> None:
         """Let the next :meth:`sync` ask for the speeds of the running jobs again, if they change with time."""

@@ -125,3 +125,25 @@ def test_nothing_is_deleted_after_the_end_of_a_stalled_run(keys):
 def test_a_job_with_a_task_that_cannot_run_is_not_counted_as_deleted(nodes):
     jobs = [job("first", 0, 8, 500, task=0), job("mixed", 10, 1, 50, task=0), job("mixed", 10, 8, task=1)]
     assert jobs_of(replay("default", jobs, nodes)).state["mixed"] == "killed"
+
+
+CRASH = {"at": "5s", "for": "200s", "node_crash": {"labels": {"kubernetes.io/hostname": "other"}}}
+
+
+@pytest.mark.parametrize(
+    ("other", "cores", "keys", "start_s"),
+    [
+        ({"join_s": 200}, [6, 6, 5, 4], {}, 200),
+        ({}, [6, 6, 5, 4], {"faults": {"schedule": [CRASH]}}, 205),
+        ({"cpu": 8, "leave_s": 200}, [6, 6, 1, 1], {}, 300),
+    ],
+    ids=["joins", "is repaired", "leaves"],
+)
+def test_a_gang_chooses_its_quorum_again_when_a_node(other, cores, keys, start_s):
+    nodes = [{"name": "main", "cpu": 8}, {"name": "other", "cpu": 4} | other]
+    run_s = 300 if "leave_s" in other else 1
+    jobs = [job("first", 0, 8, run_s, task=0, gang_min=1, node_selector="kubernetes.io/hostname=main")]
+    jobs += [job("gang", 100, cpu, task=task, gang_min=2) for task, cpu in enumerate(cores)]
+    gang = jobs_of(replay("fcfs", jobs, nodes, **keys)).loc["gang"]
+    assert gang.state == "completed"
+    assert gang.t_start_us / 1e6 == pytest.approx(start_s, abs=10)
