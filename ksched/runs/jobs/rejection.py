@@ -63,8 +63,10 @@ class LateRejections:
         self._has_lost_nodes = False
         self._idle_check: Timer | None = None
         options = cluster.setup.options
-        self._rest_ns = SETTLE if options.has_latencies or options.has_faults else 0
-        """How long a cluster has to be idle for the scheduler's view of it to be current."""
+        self._lag_ns = SETTLE if options.has_latencies else 0
+        """How long after an arrival or the end of a pod the scheduler's view is certain to be current."""
+        self._recovery_ns = SETTLE if options.has_faults else self._lag_ns
+        """The same after an awaited change, such as a repair."""
         cluster.api.observe(Node, self._node_changed)
         level = cluster.scheduler.jobs
         if level is not None and level.planner.allocates:  # otherwise no job waits for another
@@ -119,7 +121,7 @@ class LateRejections:
 
     def _pod_left(self, node: str) -> None:
         if not self._end.makes_progress():
-            self._check_at(self._kernel.now + self._rest_ns)
+            self._check_at(self._kernel.now + self._lag_ns)
 
     def _job_arrived(self, arrival: Arrival) -> None:
         if self._idle_check is None or not self._idle_check.pending:
@@ -138,7 +140,8 @@ class LateRejections:
             replicas = self._waiting_job(pod.workload)
             if not replicas or (reason := self._planner.obstacle(job)) is None:
                 continue
-            rested_ns = max(self._end.awaited_change() + 1, replicas[0].submitted_ns) + self._rest_ns
+            recovered_ns = self._end.awaited_change() + 1 + self._recovery_ns
+            rested_ns = max(recovered_ns, replicas[0].submitted_ns + self._lag_ns)
             if rested_ns > self._kernel.now:
                 self._check_at(max(rested_ns, self._kernel.now + SECOND))
                 return

@@ -147,3 +147,12 @@ def test_a_gang_chooses_its_quorum_again_when_a_node(other, cores, keys, start_s
     gang = jobs_of(replay("fcfs", jobs, nodes, **keys)).loc["gang"]
     assert gang.state == "completed"
     assert gang.t_start_us / 1e6 == pytest.approx(start_s, abs=10)
+
+
+def test_a_fault_that_is_long_over_adds_no_idle_minutes(weak_solver):  # noqa: F811
+    gang = [job("gang", 5, cpu, task=task, gang_min=10) for task, cpu in enumerate([5, 5, 4, 4, 3, 3, 3, 3, 3, 3])]
+    others = [job(name, submit, 1, 1000, task=0, gang_min=1) for name, submit in (("a", 0), ("b", 10))]
+    others[0]["node_selector"] = "kubernetes.io/hostname=main"
+    nodes = [{"name": name, "cpu": 12} for name in ("main", "other", "third")]
+    table = jobs_of(replay("fcfs", gang + others, nodes, faults={"schedule": [CRASH]}))
+    assert table.wait_s[["gang", "b"]].tolist() == [995, 990]
