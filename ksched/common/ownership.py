@@ -78,7 +78,7 @@ class OwnFiles:
         """
         try:
             self.require_free(names)
-            with staging_folder(self.folder if self.folder.exists() else self.folder.parent) as staging:
+            with staging_folder(self.folder if self.folder.is_dir() else self.folder.parent) as staging:
                 yield staging
                 self._publish(staging, names)
         except OSError as error:

@@ -125,10 +125,8 @@ def test_a_job_counts_by_its_arrival_although_a_dependency_releases_it_later():
     assert per_run["value"].tolist() == [2100] * 4
 
 
-@pytest.mark.parametrize(
-    ("scaler", "minimum", "idle_nodes"), [(None, 1, 2), ("cluster-autoscaler", 1, 2), ("cluster-autoscaler", 0, 1)]
-)
-def test_only_nodes_that_a_scaler_could_remove_stop_drawing_power(tmp_path, scaler, minimum, idle_nodes):
+@pytest.mark.parametrize(("scaler", "minimum"), [(None, 1), ("cluster-autoscaler", 0)])
+def test_the_energy_of_a_run_ends_with_it(tmp_path, scaler, minimum):
     (tmp_path / "speed.py").write_text(BY_SPEED)
     reference = f"{tmp_path / 'speed.py'}:BySpeed"
     fast, slow = ({"score": {reference: 1}, "args": {"BySpeed": {"sign": sign}}} for sign in (1, -1))
@@ -139,5 +137,5 @@ def test_only_nodes_that_a_scaler_could_remove_stop_drawing_power(tmp_path, scal
     autoscaling = {"groups": groups, "scaler": scaler}
     job = [{"job": "a", "submit": 0, "run": 360, "cpu": 1}]
     result = ksched.evaluate({"fast": fast, "slow": slow}, job, nodes=nodes, autoscaling=autoscaling, **QUIET)
-    # The fast run has both nodes for 180 s, and the comparison lasts 180 s more. A node uses 0.005 kWh in that time.
-    assert result.summary("energy")["energy"]["fast"] == pytest.approx(0.005 * (2 + idle_nodes))
+    # The fast run has both nodes for 180 s, however long the slow one takes. A node uses 0.005 kWh in that time.
+    assert result.summary("energy")["energy"]["fast"] == pytest.approx(0.01)

@@ -138,7 +138,7 @@ def by_tune(policy):
     policy = {"profile": policy} if isinstance(policy, str) else policy
     policy = policy | {"args": {"Tight": {"points": "${points}"}}}
     axes = {"policy": {"default": {}, "mine": policy}, "seed": [1]}
-    trace = {"generate": {"nodes": 6, "pods": 30}}
+    trace = {"generate": {"nodes": 6, "pods": 30}, "edit": {"mark_nodes": {"share": "50%", "labels": "disk=ssd"}}}
     Path("experiment.yaml").write_text(yaml.safe_dump({"name": "e", "axes": axes, "trace": trace, "tune": tune}))
     ksched.tune("experiment.yaml", "out", jobs=1)
 

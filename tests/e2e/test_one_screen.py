@@ -88,9 +88,9 @@ def test_the_summary_is_short_and_fits_the_width(case, cli, tmp_path, monkeypatc
     for columns in (80, 140):  # the lines around the summary do not depend on the width
         console = Console(width=columns, file=io.StringIO())
         console.print(one_screen(comparison, columns))
-        outputs.append((columns, done.err + console.file.getvalue() + "".join(done.out.rpartition("\nreport:")[1:])))
+        outputs.append((columns, done.err + console.file.getvalue() + "".join(done.out.rpartition("\nfigures as")[1:])))
     for columns, text in outputs:
-        summary = text.removeprefix(done.err).rpartition("\nreport:")[0]
+        summary = text.removeprefix(done.err).rpartition("\nfigures as")[0]
         prose, table, *_ = summary.split("\n\n")
         assert len(prose.split()) <= 80 and len(table.splitlines()) <= 24, text
         assert max(map(len, summary.splitlines())) <= columns, text

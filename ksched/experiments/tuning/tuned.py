@@ -298,7 +298,7 @@ class _Tuning:
         raise InputError(
             f"no trial can be chosen: {counted}; for example, {example}",
             where=self.experiment.document.where(("tune",)),
-            hint=f"change that key, or search other values; {self.directory / TRIALS} lists the trials",
+            hint=f"follow that advice, or search other values; {self.directory / TRIALS} lists the trials",
         )
 
     # -- trials ---------------------------------------------------------------------------------------------

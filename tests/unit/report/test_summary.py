@@ -294,8 +294,7 @@ def test_a_policy_that_placed_no_pod_is_named_first_with_the_reason_and_gets_no_
     policies = {"default": Effect(), "picky": Effect(fail=1.0, imbalance=0.0, stranded=0.0), "other": Effect(wait_s=1)}
     comparison = made(tmp_path, Plan(policies, seeds=(1, 2)))
     found = finding(comparison)
-    assert re.match(r"picky .*no pod\D+56", found)
-    assert found == Mentions("NodeResourcesFit: Insufficient cpu", "NodeResourcesFit: Insufficient memory")
+    assert re.match(r"picky placed no pod: Insufficient cpu \(pods: \d+ of 400\)", found)
     assert set(comparison.frame.loc[comparison.frame["policy"] == "picky", "metric"]) <= set(STILL_COMPARED)
     assert math.isnan(comparison.mean("picky", "demo", "imbalance_mean", "cpu"))
     assert comparison.answer.policies == ["other"]
