@@ -45,6 +45,19 @@ class HalfMisspelt:
         return np.full(len(nodes), 50)
 
 
+class British:
+    """named: is never used; did you mean
+
+    Check the spelling of `normalizer`, `node_local` and `Args`.
+    """
+
+    name = "British"
+    normaliser = DefaultNormalizer()
+
+    def score(self, cycle, pod, nodes):
+        return nodes.allocatable("cpu")
+
+
 class Typo:
     """answers: raised AttributeError"""
 
@@ -397,19 +410,6 @@ class AsInManifests:
 
     def set_requests(self, pod):
         return {"cpu": "500m"}
-
-
-class British:
-    """warning: is never used; did you mean
-
-    Check the spelling of `normalizer`, `node_local` and `Args`.
-    """
-
-    name = "British"
-    normaliser = DefaultNormalizer()
-
-    def score(self, cycle, pod, nodes):
-        return nodes.allocatable("cpu")
 
 
 class Opposite:

@@ -122,12 +122,9 @@ def _check_spelling(cls: type, name: str, where: str | None, is_strategy: bool) 
         problem = f"plugin {name}: {written}{line_of(cls, written)} is never called; did you mean {meant}?"
         hint = f"write {_definition(meant, parameters)}, or rename it to _{written} if it is a helper"
         raise InputError(problem, where=where, hint=hint)
-
-
-def declaration_warnings(cls: type) -> Iterator[str]:
-    """Yield a suggestion for each unused attribute whose name looks like a misspelt declaration."""
     for written, meant, _ in misspelt_declarations(cls):
-        yield f"{written} is never used; did you mean {meant}? Write {meant} = ..."
+        problem = f"plugin {name}: {written} is never used; did you mean {meant}?"
+        raise InputError(problem, where=where, hint=f"write {meant} = ..., or rename it to _{written}")
 
 
 def meant_methods(cls: type) -> str | None:

@@ -11,7 +11,7 @@ import numpy as np
 
 from ksched.common.plugin_warnings import about_plugin
 from ksched.common.warning_record import WarningRecord
-from ksched.framework.diagnostics.mistakes import declaration_warnings, line_of
+from ksched.framework.diagnostics.mistakes import line_of
 from ksched.framework.plugin_record import PluginRecord, changes_since
 from ksched.framework.protocols import OUTER_POINTS
 from ksched.tables import PodView
@@ -37,7 +37,7 @@ class PluginWatch:
     def warnings(self) -> Iterator[WarningRecord]:
         """Yield the warnings of a run."""
         for name, plugin in self._plugins.items():
-            for text in (*declaration_warnings(plugin.cls), *plugin.ignored, *_late_changes(plugin)):
+            for text in (*plugin.ignored, *_late_changes(plugin)):
                 yield about_plugin(name, text)
         for name, other in sorted(self.held_gangs.items()):
             problem = f"it made the pods of a gang wait, and {other} runs beside it, which changes when gangs start"

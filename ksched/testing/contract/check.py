@@ -25,7 +25,6 @@ from ksched.framework.configure.private_copy import PrivateCopy
 from ksched.framework.configure.registry import PluginClass, find
 from ksched.framework.diagnostics.mistakes import (
     check_methods,
-    declaration_warnings,
     definition,
     line_of,
     meant_methods,
@@ -288,7 +287,6 @@ def never_undone(subject: Subject) -> Iterator[str]:
 
 def misnamed(subject: Subject) -> Iterator[str]:
     """Detect attributes that look like declarations but are none."""
-    yield from declaration_warnings(subject.found.cls)
     yield from subject.found.record.ignored
 
 

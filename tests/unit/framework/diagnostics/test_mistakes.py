@@ -10,7 +10,7 @@ from ksched.errors import InputError, PluginError
 from ksched.framework.configure.registry import find as find_plugin
 from ksched.framework.configure.registry import of_class, registered
 from ksched.framework.decide.invoke import raw_scores
-from ksched.framework.diagnostics.mistakes import check_methods, declaration_warnings, meant_methods
+from ksched.framework.diagnostics.mistakes import check_methods, meant_methods
 from ksched.framework.plugin_record import read_plugin
 from tests.unit.messages import Mentions
 
@@ -54,10 +54,9 @@ class Swapped(Filters):
 
 
 @pytest.mark.parametrize(("cls", "meant"), [(British, "normalizer"), (Flag, "node_local"), (LowerArgs, "Args")])
-def test_a_name_near_that_of_a_declaration_gets_a_warning(cls: type, meant: str) -> None:
-    (warning,) = declaration_warnings(cls)
-    assert f"did you mean {meant}? Write {meant} = ..." in warning
-    assert of_class(cls).name == "P"
+def test_a_name_near_that_of_a_declaration_is_refused(cls: type, meant: str) -> None:
+    with pytest.raises(InputError, match=f"did you mean {meant}"):
+        check_methods(cls, "P")
 
 
 @pytest.mark.parametrize(
@@ -96,14 +95,13 @@ class Helpers(Filters):
 
 @pytest.mark.parametrize("cls", [Filters, Helpers])
 def test_what_a_class_uses_itself_is_its_own_business(cls: type) -> None:
-    assert not [*declaration_warnings(cls)]
+    check_methods(cls, "P")
     assert of_class(cls).name == "P"
 
 
 @pytest.mark.parametrize("name", registered())
 def test_shipped_plugins_have_no_such_mistake(name: str) -> None:
     check_methods(find_plugin(name).cls, name)
-    assert not [*declaration_warnings(find_plugin(name).cls)]
 
 
 def test_a_class_without_extension_points_is_told_which_method_was_to_be_one() -> None:

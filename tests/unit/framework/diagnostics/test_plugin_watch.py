@@ -10,16 +10,7 @@ JOBS = [{"submit": at, "run": 20, "cpu": 1 + at % 3, "mem_gb": 1} for at in rang
 NODES = [{"name": name, "cpu": 4, "mem_gb": 16} for name in "abc"]
 SOURCE = """
 import numpy as np
-from ksched.framework import MinMaxNormalizer
 from ksched_plugins.queues.job_order import JobOrder
-
-class Share:
-    name = "Share"
-    def score(self, cycle, pod, nodes):
-        return nodes.requested("cpu") / np.maximum(nodes.allocatable("cpu"), 1)
-
-class Misspelt(Share):
-    normaliser = MinMaxNormalizer()
 
 class Rank(JobOrder):
     name = "Rank"
@@ -48,9 +39,8 @@ def printed_warnings(capsys):
 @pytest.mark.parametrize(
     ("plugin", "expected"),
     [
-        ("Misspelt", "did you mean normalizer"),
-        ("Rank", "rank (mine.py:16) returned NaN"),
-        ("Key", "queue_sort_key (mine.py:21) returned NaN"),
+        ("Rank", "rank (mine.py:7) returned NaN"),
+        ("Key", "queue_sort_key (mine.py:12) returned NaN"),
     ],
 )
 def test_evaluate_warns_once_also_of_reused_runs(source, capsys, plugin, expected):
@@ -62,14 +52,14 @@ def test_evaluate_warns_once_also_of_reused_runs(source, capsys, plugin, expecte
 
 @pytest.mark.slow
 def test_capacity_warns(source):
-    result = ksched.capacity(["mine.py:Misspelt"], JOBS, nodes=NODES, target="job_wait_mean<=10s", seed=1, jobs=1)
-    assert repr(result).count("did you mean normalizer") == 1
+    result = ksched.capacity(["mine.py:Key"], JOBS, nodes=NODES, target="job_wait_mean<=10s", seed=1, jobs=1)
+    assert repr(result).count("returned NaN") == 1
 
 
 @pytest.mark.slow
 def test_an_objective_returns_each_warning_and_prints_it_once(source, capsys):
     with ksched.Objective(JOBS, nodes=NODES) as objective:
-        outcomes = objective.map(["mine.py:Misspelt", "mine.py:Misspelt", "BestFit"], jobs=1)
+        outcomes = objective.map(["mine.py:Key", "mine.py:Key", "BestFit"], jobs=1)
     assert [len(outcome.warnings) for outcome in outcomes] == [1, 1, 0]
     assert printed_warnings(capsys) == [f"warning: {outcomes[0].warnings[0]}"]
 
@@ -83,11 +73,11 @@ def test_the_plugin_check_finds_a_nan_rank(source):
 def test_compare_prints_a_warning_once_with_new_and_with_reused_runs(source, tmp_path):
     (tmp_path / "e.yaml").write_text(
         "name: e\nseed: 1\nfigures: false\ntrace: {generate: {nodes: 6, pods: 40}}\n"
-        "axes: {policy: {default: {}, mine: {score: {'mine.py:Misspelt': 1}}}}"
+        "axes: {policy: {default: {}, mine: 'mine.py:Key'}}"
     )
     for is_new in (True, False):
         output = " ".join(
             CliRunner().invoke(app, ["compare", "e.yaml", "-j", "1"], catch_exceptions=False).output.split()
         )
-        assert output.count("did you mean normalizer") == 1
-        assert ("checking Share on synthetic pods" in output) == is_new
+        assert output.count("returned NaN") == 1
+        assert ("checking Key on synthetic pods" in output) == is_new
