@@ -72,6 +72,8 @@ def read_nodes(
     taken = assign(table.rows, NODE_COLUMNS, table.columns, table.units)
     if "name" in taken and rows.lines is not None:
         table.rows = table.rows.without_totals(taken["name"].column, ())
+    if "count" in taken:
+        table.rows = table.rows.without(table.rows.numbers(taken["count"].column) == 0, "rows of 0 nodes")
     if not len(table.rows):
         raise InputError("has no nodes", where=rows.where)
     if "price" in taken and "price" not in {*columns, *units}:

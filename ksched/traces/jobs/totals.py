@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 
@@ -16,10 +16,11 @@ from ksched.traces.table_reader.cells import amounts
 from ksched.traces.table_reader.header_words import has_term, words_of
 from ksched.traces.table_reader.sacct_syntax import is_tres
 from ksched.traces.table_reader.usual_columns import Taken, counts_nodes
-from ksched.traces.table_reader.vocabulary import has_word_for
+from ksched.traces.table_reader.vocabulary import suggests
 
 _LARGEST_NODE = {"cpu": 1024_000.0, "memory": 2.0**46, "gpu": 16.0}
 """Millicores, bytes and GPUs that no node is assumed to exceed if there is no node list."""
+_SLASH_FOR_PER = re.compile(r"/\s*(?=node|machine|host|server|socket|pod|worker|replica|instance|job)", re.IGNORECASE)
 _TOTAL_OPTIONS = "--total cpu --total memory --total gpu for totals, or --total none"
 
 
@@ -32,36 +33,55 @@ def stated_totals(rows: TableRows, taken: Mapping[str, Taken], count: Array) -> 
     if not (count > 1).any():
         return {}
     columns = {name: taken[name] for name in ("cpu", "memory", "disk", "gpu") if name in taken and not taken[name].per}
-    by_header = {name: _by_header(column.column) for name, column in columns.items()}
-    by_product = {name: _by_product(rows, columns[name], count) for name in columns if by_header[name] is None}
-    stated = {name: is_total for name, is_total in (by_header | by_product).items() if is_total is not None}
-    if any(by_product.values()):
+    read = {column_key(column.column) for column in taken.values()}
+    stated = {}
+    has_unmarked_total = False
+    for name, column in columns.items():
+        others = [header for key, header in rows.names.items() if key not in read and suggests(name, header)]
+        by_header = _by_header(column.column)
+        total = _product(rows, column.column, others, count)
+        if by_header is not None:
+            stated[name] = by_header and not _sums_sockets(rows, column, count)
+        elif total is not None:
+            stated[name] = total == column.column
+        # A larger column beside a plain one proves nothing: with a count of 2, it may be the threads of these cores.
+        if total is not None and (total == column.column or by_header is False):
+            has_unmarked_total |= _by_header(total) is None
+    if has_unmarked_total:
         for name in columns.keys() - stated.keys():
             stated[name] = name != "gpu" or divides(rows, columns[name], count)
     return stated
 
 
 def _by_header(header: str) -> bool | None:
+    header = _SLASH_FOR_PER.sub(" per ", header)
     if has_term(header, "per") or "ppn" in column_key(header):
         return "per_job" in words_of(header)
     return has_term(header, "total") or None
 
 
-def _by_product(rows: TableRows, column: Taken, count: Array) -> bool | None:
+def _product(rows: TableRows, header: str, others: Iterable[str], count: Array) -> str | None:
+    """Find a column that differs from this one by the ``count``. Return the header of the larger of the two."""
+    quiet = replace(rows, notes={})
+    for other in others:
+        with suppress(InputError):  # either has no plain numbers
+            for total, each in ((header, other), (other, header)):
+                totals = quiet.numbers(total)
+                products = quiet.numbers(each) * count
+                is_known = (totals > 0) & (products > 0)
+                if (count[is_known] > 1).any() and np.allclose(totals[is_known], products[is_known]):
+                    return total
+    return None
+
+
+def _sums_sockets(rows: TableRows, column: Taken, count: Array) -> bool:
+    """Tell whether a total is over the sockets of one node, as it would not give each node a whole socket."""
     quiet = replace(rows, notes={})
     for key, header in rows.names.items():
-        if key == column_key(column.column) or not has_word_for(column.meaning.name, header):
-            continue
-        with suppress(InputError):  # either has no plain numbers
-            own = quiet.numbers(column.column)
-            other = quiet.numbers(key)
-            is_known = (own > 0) & (other > 0)
-            if not (count[is_known] > 1).any():
-                continue
-            for is_total, total, each in ((True, own, other), (False, other, own)):
-                if np.allclose(total[is_known], (each * count)[is_known]):
-                    return is_total
-    return None
+        if column.meaning.name == "cpu" and "socket" in key and has_term(header, "cores"):
+            with suppress(InputError):  # either has no plain numbers
+                return bool((quiet.numbers(column.column) < quiet.numbers(key) * count).any())
+    return False
 
 
 def divides(rows: TableRows, column: Taken, count: Array) -> bool:

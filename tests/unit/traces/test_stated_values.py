@@ -47,6 +47,32 @@ def test_a_column_without_the_word_stays_per_pod_and_an_option_overrules_the_wor
     assert sums(imported(jobs, totals=["none"])).loc[0].tolist() == [64, 0, 8]
 
 
+@pytest.mark.parametrize("other", [{"cpu_used": [2, 4]}, {"gpu": 1, "gpu_memory_gb": [8, 16]}, {"cpu_limit": [8, 16]}])
+def test_another_quantity_that_differs_by_the_count_shows_no_total(other):
+    found = sums(imported({"workers": [2, 2], "cpus": [4, 8], "mem_gb": [16, 32], **other}))
+    assert found[["cpu", "memory"]].to_numpy().tolist() == [[8, 32], [16, 64]]
+
+
+@pytest.mark.parametrize(
+    ("sizes", "chosen"),
+    [
+        ({"Total Cores / Node": [32, 64], "mem_gb": [128, 256]}, {}),
+        ({"sockets": 2, "cores_per_socket": [16, 32], "total_cores": [32, 64], "mem_gb": [128, 256]}, {}),
+        ({"sockets": 2, "cores_per_socket": [16, 32], "total_cores": [128, 512], "mem_gb": [128, 256]}, {}),
+        ({"cap_cpu": [128, 512], "cap_mem_gb": [512, 2048], "cpu_per_machine": [32, 64]}, {}),
+        ({"cap_cpu": [128, 512], "cap_mem_gb": [512, 2048], "cpu_per_machine": [32, 64]}, {"cpu": "cpu_per_machine"}),
+    ],
+)
+def test_the_same_nodes_in_other_words(sizes, chosen):
+    found = imported({}, {"nodes": [4, 8], **sizes}, node_columns=chosen).nodes
+    assert (column(found, "cpu_milli", 1000), column(found, "memory_b", GIB)) == ([32, 64], [128, 256])
+
+
+def test_an_empty_pool_adds_no_nodes():
+    found = imported({}, {"nodes": [0, 2], "total_cores": [0, 16], "total_mem_gb": [0, 64]}).nodes
+    assert (column(found, "count"), column(found, "cpu_milli", 1000)) == ([2], [8])
+
+
 def test_a_fraction_of_several_gpus_is_offered_as_a_total():
     with pytest.raises(InputError, match="--total gpu"):
         imported({"workers": [38], "gpu": 7.5})
