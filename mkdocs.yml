@@ -38,8 +38,8 @@ markdown_extensions:
 nav:
   - README.md
   - Guide for researchers:
+      - first-study.md
       - installation.md
-      - tutorial.md
       - guides/plugins.md
       - guides/importing-traces.md
       - guides/reports.md
@@ -70,6 +70,7 @@ nav:
   - Reference:
       - Further topics:
           - Policies:
+              - tutorial.md
               - guides/plugin-recipes.md
               - guides/gpu-sharing.md
               - guides/gang-scheduling.md

@@ -57,7 +57,7 @@ COMMANDS = {"ksched", "kubectl", "kube-scheduler", "kill", "python", "cat", "ls"
 """What a console block may run; whatever else needs a reason not to be run."""
 WIDTH = "80"
 REAL_CLUSTER = "real-cluster.md"
-IN_THE_CLONE = ("README.md", "cluster-model.md", "capacity.md", "cluster-history.md", "operators.md")
+IN_THE_CLONE = ("README.md", "first-study.md", "cluster-model.md", "capacity.md", "cluster-history.md", "operators.md")
 NIGHTLY = "<!-- not run: left to the nightly run -->"
 LONG_GUIDES = {
     "editing-traces.md",

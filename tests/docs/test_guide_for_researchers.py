@@ -3,6 +3,7 @@
 import re
 from pathlib import Path
 
+import pytest
 import yaml
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -26,8 +27,9 @@ def test_the_guide_has_at_most_16000_words():
     assert sum(map(words, CHAPTERS)) <= 16_000
 
 
-def test_the_testbed_study_has_at_most_1200_words():
-    assert words("guides/testbed.md") <= 1_200
+@pytest.mark.parametrize("page", ["first-study.md", "guides/testbed.md"])
+def test_a_whole_study_has_at_most_1200_words(page):
+    assert words(page) <= 1_200
 
 
 def test_the_index_has_the_parts_and_chapters_of_the_site():

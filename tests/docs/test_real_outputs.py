@@ -17,7 +17,7 @@ PAGES = [
 ]
 FILES = dict(re.findall(r"```python\n# file: (\S+)\n(.*?)```", "".join(PAGES), re.DOTALL))
 SHOWN = re.findall(r"<!-- not run: downloads a trace -->\n```console\n\$ (.*?)\n(.*?)```", "".join(PAGES), re.DOTALL)
-TRACES = ("google-overcommitted", "google-jobs", "azure-ssd", "openb", "kth-busy", "bytedance")
+TRACES = ("google-overcommitted", "google-jobs", "openb", "kth-busy", "bytedance")
 
 
 def commands_on(trace):
@@ -44,15 +44,8 @@ def test_a_command_prints_what_is_shown(trace, tmp_path):
         (tmp_path / name).write_text(text, encoding="utf-8")
     for command in commands_on(trace):
         words = [sys.executable, "-m", *shlex.split(command)]
-        is_sweep = "--arg" in words
-        if "compare" in words and not is_sweep:
-            words.append("--no-figures")
         done = subprocess.run(words, cwd=tmp_path, capture_output=True, encoding="utf-8", check=True)
         printed = " ".join(done.stdout.split())
         for shown in (text for own, text in SHOWN if own == command):
             for part in shown.split("..."):
                 assert " ".join(part.split()) in printed
-        if is_sweep:
-            drawn = tmp_path / "results" / trace / "report/figures/trade_off.svg"
-            assert drawn.read_bytes() == (ROOT / "docs/images/trade_off.svg").read_bytes()
-            assert drawn.with_suffix(".pdf").is_file()

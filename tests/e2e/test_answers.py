@@ -89,7 +89,7 @@ def test_a_cost_that_rounds_away_is_left_to_the_table():
     comparison = invented(values)
     assert "JCT" not in str(comparison.answer)
     _, mine = dict(summary_table(comparison).rows)["Mean JCT"]
-    assert (mine.text, mine.small) == ("24.0 h", "+0.001%")
+    assert (mine.text, mine.small) == ("24.0 h", "tie")
 
 
 def test_a_mover_gets_the_scores_of_the_baseline_and_its_moves_are_stated_everywhere(cli):

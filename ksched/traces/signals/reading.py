@@ -48,9 +48,7 @@ _MAX_GAP_STEPS = 4
 _MAX_NAMED = 5
 _MAX_USUAL_SPEED = 2
 """Nor do all nodes together usually run faster than this."""
-_OTHER_SPEED = re.compile(
-    r"(?<![a-z])(wind|gust|weather|direction|turbine|fan|vehicle|link|download|upload)s?(?![a-z])"
-)
+_OTHER_SPEED = re.compile(r"(?<![a-z])(wind|gust|weather|direction|turbine|vehicle|download|upload)s?(?![a-z])")
 """In the file's name or another header, these show that ``speed`` is not that of nodes."""
 _NEVER_NEGATIVE = {CARBON: "a carbon intensity", SPEED: "a speed"}
 

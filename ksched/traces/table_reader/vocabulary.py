@@ -466,7 +466,7 @@ _NOT_A_TIME = (
     r"delay|wait|count|num|code|status|hour|day|week|month|year|(?<![a-z])(by|to|since)(?![a-z])"
 )
 _NOT_AN_ARRIVAL = (
-    rf"{_NOT_AN_AMOUNT}|rate|count|num|code|status|inter(?!val_)|(?<![a-z])(by|to|since|user|host)(?![a-z])"
+    rf"{_NOT_AN_AMOUNT}|rate|count|num|code|status|inter(?!val_)|(?<![a-z])(by|to|since|user|host|node)(?![a-z])"
 )
 _EXCLUDING = {
     "cpu": f"{USAGE}|{_NOT_AN_AMOUNT}|mem|gpu|threads_?per_?core",
