@@ -63,7 +63,7 @@ IDLE_ROWS = {
     "huawei-own": "the same under a score of your own, without declarations",
     "huawei-aligned": "under `AlignedEndTimes`",
     "huawei-ages": "under a score on the ages of the running pods",
-    "openb": "the tutorial's comparison on openb: 18 fills of 1,213 nodes, and the report",
+    "openb": "a comparison on openb: 18 fills of 1,213 nodes, and the report",
 }
 
 
