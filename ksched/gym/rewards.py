@@ -30,7 +30,6 @@ from ksched.report.metrics.registry import (
     find_metric,
     is_shipped,
     shipped_metrics,
-    unaltered_names,
 )
 from ksched.runs.run_spec import RunOutput, RunSpec
 from ksched.runs.simulation import Simulation, simulate
@@ -187,12 +186,6 @@ class OfResults(Reward):
     metric: Metric
     part: str
 
-    def __reduce__(self) -> tuple[Any, ...]:
-        """Pickle a shipped metric by its name, since its function may be a closure."""
-        if unaltered_names([self.metric]):
-            return _of_shipped, (type(self), self.metric.name, self.part)
-        return type(self), (self.metric, self.part)
-
     @property
     def reads_decisions(self) -> bool:
         """Only a user's metric may."""
@@ -232,10 +225,6 @@ class OfResults(Reward):
         if math.isnan(value):
             raise InputError(f"the metric {self.metric.name!r} is not defined for this run", where="reward")
         return -value if self.metric.better == "lower" else value
-
-
-def _of_shipped(kind: type[OfResults], name: str, part: str) -> OfResults:
-    return kind(shipped_metrics()[name], part)
 
 
 class Stepwise(OfResults):

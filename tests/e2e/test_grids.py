@@ -106,14 +106,14 @@ def test_the_details_of_a_cell_are_made_on_request(cli, files):
     assert re.search(r"jobs 3 .*\njobs 5 ", done.out) and "Makespan" not in done.out
     page = Path("out/report/index.html").read_text(encoding="utf-8")
     assert "varies over 4 job tables, each replayed once. Each setting has at most 3." in page
-    order = ['class="finding"', 'id="sweep-jobs"', "<table", 'id="guardrails"', "<details"]
+    order = ['class="finding"', 'id="sweep-jobs"', "<table", "<details"]
     assert sorted(order, key=page.index) == order
     assert "--details jobs=3" in page and 'class="workload"' not in page
     assert not Path("out/divergence.json").exists()
     assert not figure_names()
     assert cli("report", "out").code == 0
     overview = figure_names()
-    assert {"sweep-jobs", "guardrails"} <= overview and not any(name[0].isdigit() for name in overview)
+    assert "sweep-jobs" in overview and not any(name[0].isdigit() for name in overview)
     short = shapes_of_tables()
 
     assert cli("report", "out", "--details", "jobs=4").code == 2

@@ -148,6 +148,7 @@ def test_every_entry_point_gives_a_policy_the_baselines_autoscaler_and_scores(me
     candidates = {"plain": {}, "filter": "keep.py", "spread": "default+keep.py", "eager": own_settings}
     trace = job_table(16)
     keys = keys | {"autoscaling": {"recorded": True}, "prices": {"general": 1}, "seed": 1, "primary": [metric]}
+    keys["risk_limits"] = {"slowdown_mean": None}  # the eager autoscaler delays jobs
     policies = {"today": today, **candidates}
     result = ksched.evaluate(policies, trace, baseline="today", rivals=[], **keys, **AUTO)
     expected = result.summary([metric])[metric]
@@ -217,7 +218,7 @@ def test_the_dry_run_and_the_report_list_the_choices(cli):
     [
         ({}, [4, 4]),
         ({"replay": {"start": "empty"}, "kubernetes": "1.36"}, [1, 1]),
-        ({"primary": ["job_wait_mean"]}, [1, 1]),
+        ({"primary": ["job_wait_mean"]}, [4, 4]),
         ({"defaults": "fixed"}, [1, 4]),
     ],
 )

@@ -201,10 +201,9 @@ def test_a_lone_score_that_reads_preferences_is_not_said_to_ignore_them(capfd):
 def test_a_score_that_reads_preferences_but_meets_fewer_is_told_so(capfd):
     jobs = pd.DataFrame({"submit": 0, "run": 9, "cpu": 1, "mem_gb": 1, "prefers": ["disk=ssd", ""]})
     mine = plugin('100 * ((nodes.label("disk") == "ssd") != pod.prefers("disk", "ssd"))')
-    ksched.evaluate(["default", mine], jobs, nodes=NODES, jobs=1)
-    printed = capfd.readouterr().err
-    assert "more weight" in printed
-    assert "does not score" not in printed
+    result = ksched.evaluate(["default", mine], jobs, nodes=NODES, primary=["preferences_met"], jobs=1)
+    assert "fewer preferences met" in str(result.answer)
+    assert "does not score" not in capfd.readouterr().err
 
 
 @pytest.mark.slow
@@ -217,5 +216,5 @@ def test_a_variant_without_effect_gets_a_warning_only_if_it_is_the_best(cli, fav
     words = "--arg weight=0,1 --metric preferences_met --rival none --draws 0 -j 1 --no-figures --verbose"
     done = cli("compare", "picky", "--policy", "mine.py", *words.split())
     screen = " ".join(done.out.split())
-    assert f"is best with weight {0 if is_warned else 1}" in screen
+    assert f"mine, weight {0 if is_warned else 1} has" in screen
     assert ("the same score" in screen) == is_warned

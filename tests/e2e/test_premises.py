@@ -59,7 +59,7 @@ def bursts():
 
 
 @pytest.mark.parametrize("is_named", [False, True])
-def test_a_policy_that_saves_nodes_by_a_queue_wins_only_if_the_user_chose_nodes(is_named):
+def test_a_policy_that_saves_nodes_by_a_queue_does_not_win_whoever_chose_the_metric(is_named):
     metric = "nodes_in_use_mean"
     jobs = bursts()
     keys = {"primary": [metric]} if is_named else {}
@@ -67,12 +67,11 @@ def test_a_policy_that_saves_nodes_by_a_queue_wins_only_if_the_user_chose_nodes(
     (workload,) = comparison.workloads
     assert comparison.primary == ((metric, ""),)
     assert comparison.mean("OneNode", workload, metric) < comparison.mean("default", workload, metric)
-    gaps = comparison.idling("OneNode", workload, metric)
-    assert [gap.fault for gap in gaps.values()] == ([] if is_named else ["queued more jobs"])
+    assert [bar.gap.metric for bar in comparison.answer.bars] == ["slowdown_mean"]
 
     with ksched.Objective(jobs, nodes=nodes_of(3), baseline="default", **keys) as objective:
         error = objective(OneNode).error
-    assert error is None if is_named else "queued more jobs than the baseline" in error
+    assert "risk_limits.slowdown_mean" in error
 
 
 def test_an_objective_counts_the_run_time_that_suspensions_add():

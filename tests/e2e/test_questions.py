@@ -104,7 +104,7 @@ def test_idling_wins_no_metric_of_the_cluster(idlers, policy):
 def test_a_loss_in_wait_is_in_the_headline():
     policies = {"packed": "MostAllocated", "held": ["MostAllocated", Hold]}
     headline = str(evaluate(policies, primary=["nodes_in_use_mean"], focus=["held"]).comparison.answer)
-    assert "less work" in headline and "wait" in headline
+    assert "breaks the limit on mean slowdown" in headline and "wait" in headline
 
 
 class Oracle:

@@ -20,7 +20,7 @@ name: small
 axes:
   policy: {default: {filter: [GpuShare]}, random: {score: {Random: 1}, filter: [GpuShare]}}
   seed: [1, 2]
-trace: {path: trace, replay: {mode: inflate, resource: cpu, ratio: 0.9}}
+trace: {path: trace, replay: {mode: inflate, resource: cpu, ratio: 0.9, decisions: counted}}
 """
 
 

@@ -35,9 +35,9 @@ def test_a_run_is_simulated_again_after_a_move(cli, records_root):
         )
 
     (project / "out").rename(project / "chapter4")
-    assert ksched.open_run(project / "chapter4", policy="mine").step().node == "q"
+    assert ksched.open_run(project / "chapter4", policy="mine", run_code=True).step().node == "q"
     moved = project.rename("thesis") / "chapter4"
-    assert ksched.open_run(moved, policy="mine").step().node == "q"
+    assert ksched.open_run(moved, policy="mine", run_code=True).step().node == "q"
     assert cli("report", str(moved)).code == 0
 
     (trace,) = moved.glob("inputs/*/jobs")
@@ -56,4 +56,4 @@ def test_a_plugin_that_evaluate_got_by_its_file_is_found_after_a_move(tmp_path, 
     ksched.evaluate({"mine": "mine.py:Mine"}, jobs, nodes=nodes, jobs=1, progress=False, output="out")
 
     monkeypatch.chdir(tmp_path)
-    assert ksched.open_run(project.rename("thesis") / "out", policy="mine").step().node == "q"
+    assert ksched.open_run(project.rename("thesis") / "out", policy="mine", run_code=True).step().node == "q"

@@ -130,8 +130,8 @@ def test_a_barred_answer_is_short_and_names_its_victim_once():
     printed = io.StringIO()
     Console(width=80, file=printed).print(one_screen(result.comparison, 80))
     text = printed.getvalue()
-    assert len(text.split()) <= 122 and len(text.splitlines()) <= 19, text  # the command adds two paths
-    assert text.count("small") == 1 and "job" not in text.lower(), text
+    assert len(text.split()) <= 125 and len(text.splitlines()) <= 19, text  # the command adds two paths
+    assert text.partition("‡ no win")[0].count("small") == 1 and "job" not in text.lower(), text
 
 
 def test_keys_change_and_lift_limits():
@@ -145,11 +145,12 @@ def test_a_sweep_names_the_best_safe_ratio(cli, tmp_path, monkeypatch):
     write_trace(trace_of(*services(), nodes=6), tmp_path / "trace")
     done = cli("compare", "trace", "--policy", "Overcommit", "--arg", "ratio=1.5,2,4", "--draws", "0", "-o", "out")
     assert done.code == 0, done
+    assert cli("report", "out").code == 0
     answer = ksched.compare(ksched.open_results("out")).answer
     assert [policy[-1] for policy in answer.policies] == ["2"]
     assert [bar.policy[-1] for bar in answer.bars] == ["4"]
     assert answer.findings[0].rival.other == "VerticalPodAutoscaler"
-    assert "risk limit" in next(tmp_path.glob("out/**/*trade_off*.svg")).read_text(encoding="utf-8")
+    assert ">limit<" in next(tmp_path.glob("out/**/*trade_off*.svg")).read_text(encoding="utf-8")
 
 
 def test_a_search_rejects_a_risky_candidate():

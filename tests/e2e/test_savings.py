@@ -217,7 +217,7 @@ def test_an_objective_enforces_a_limit():
     keys = {"nodes": NODES, "prices": PRICES, "metric": "cost_in_use", "baseline": Largest, "isolate": False}
     with ksched.Objective(JOBS, limits={"nodes_in_use_mean": "baseline"}, **keys) as objective:
         assert objective(Largest).value == 10
-        assert "nodes_in_use_mean is 2, above its limit of 1" in objective(Smallest).error
+        assert "the limit on nodes in use (2 against 1; limit: 1)" in objective(Smallest).error
     with pytest.raises(InputError, match="preferences_met has no value"):
         ksched.Objective(JOBS, limits={"preferences_met": 90}, **keys)
     with pytest.raises(InputError, match="expected a number or 'baseline'"):
@@ -242,7 +242,7 @@ def test_a_search_chooses_the_best_trial_within_its_limits(tmp_path, limits, bes
     if best:
         assert ksched.tune(tmp_path / "tune.yaml", tmp_path / "out", jobs=1).best == ({"large": best},)
     else:
-        with pytest.raises(InputError, match="4 of 4 trials broke a limit"):
+        with pytest.raises(InputError, match="4 of 4 trials were rejected"):
             ksched.tune(tmp_path / "tune.yaml", tmp_path / "out", jobs=1)
 
 

@@ -120,6 +120,6 @@ def test_carbon_needs_no_experiment_file(cli):
     assert "--energy carbon=" in cli(*words).err
     assert cli(*words, "--energy", "carbon=500", "--energy", "machines={'*': [1800, 1800]}").code == 0
     comparison = ksched.compare(ksched.open_results("out"))
-    # Two nodes draw 3.6 kW until the slower policy ends after 110 s, which is 0.11 kWh.
-    assert max(run.t_end_us for run in comparison.results.finished) == 110_000_000
-    assert comparison.mean("BestFit", *comparison.workloads, "carbon") == pytest.approx(0.11 * 0.5)
+    # Two nodes draw 3.6 kW until this policy ends after 101 s, which is 0.101 kWh.
+    assert comparison.runs[comparison.workloads[0]]["BestFit"][0].t_end_us == 101_000_000
+    assert comparison.mean("BestFit", *comparison.workloads, "carbon") == pytest.approx(0.101 * 0.5)

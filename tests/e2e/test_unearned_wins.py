@@ -47,7 +47,7 @@ def with_preference(kind):
         ("taint", First, [], False),
         ("affinity", First, [], False),
         ("taint", First, ["preferences"], True),
-        ("affinity", FirstOrPreferred, [], True),
+        ("affinity", FirstOrPreferred, [], False),  # it reads the preference, and places as First does
     ],
 )
 def test_a_score_cannot_win_by_ignoring_a_preference(kind, policy, studies, may_win):
@@ -57,12 +57,12 @@ def test_a_score_cannot_win_by_ignoring_a_preference(kind, policy, studies, may_
     assert difference.value == pytest.approx(1)
     assert difference.other_value > 1.5
     assert difference.is_comparable == may_win
-    assert ("`studies: [preferences]` allows that" in " ".join(str(result.answer).split())) != may_win
+    assert ("sets that limit" in " ".join(str(result.answer).split())) != may_win
 
 
 def test_an_objective_rejects_a_win_by_ignoring_a_preference():
     with ksched.Objective(with_preference("taint"), metric=NODES, baseline="default", isolate=False) as objective:
-        assert "PreferNoSchedule" in objective("FirstFit").error
+        assert "risk_limits.untolerated_taints" in objective("FirstFit").error
         assert objective("MostAllocated").error is None
 
 

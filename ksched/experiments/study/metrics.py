@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from functools import partial
+from typing import Any
 
 from ksched.common.signals import CARBON, PRICE
 from ksched.errors import InputError
@@ -60,7 +61,9 @@ def goal_of(experiment: Experiment, text: str, more: Iterable[Metric | Function]
     return goal
 
 
-def limits_of_plan(plan: Plan, more: Iterable[Metric | Function] = (), *, is_training: bool = False) -> Limits:
+def limits_of_plan(
+    plan: Plan, more: Iterable[Metric | Function] = (), *, training_bounds: Mapping[str, Any] | None = None
+) -> Limits:
     """Build the table of limits, without the rows that no run of a plan can have a value in.
 
     Raises:
@@ -68,9 +71,7 @@ def limits_of_plan(plan: Plan, more: Iterable[Metric | Function] = (), *, is_tra
     """
     experiment = plan.experiment
     more = list(more)
-    keys = dict(experiment.document.data)
-    if is_training and experiment.tune is not None:
-        keys[TRAINING_BOUNDS] = experiment.tune.limits
+    keys = {**experiment.document.data, TRAINING_BOUNDS: training_bounds}
 
     def resolve(text: str, key: str) -> tuple[Metric, str]:
         where = experiment.document.where((*key.split("."), text))

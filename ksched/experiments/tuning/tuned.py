@@ -206,7 +206,7 @@ class _Tuning:
         self.experiment = self._planner.experiment
         first = {name: argument.first for name, argument in self.keys.arguments.items()}
         self.remarks = self._check(first)
-        self.limits = limits_of_plan(self._training_plan({"first": first}), is_training=True)
+        self.limits = limits_of_plan(self._training_plan({"first": first}), training_bounds=self.keys.limits)
 
     def _check(self, first: dict[str, Any]) -> tuple[str, ...]:
         """Plan with extreme values in the file as it is written, so that InputError names the line of a mistake."""

@@ -110,7 +110,7 @@ class Meter:
         kept = framework.evaluation(decision.pod, framework.new_cycle(decision.pod)).kept
         for column in kept.columns:
             self._cell(column.plugin.name, "filter").needed += rows
-        if decision.feasible:
+        if decision.node is not None:
             for part in kept.parts:
                 self._cell(part.name, "score").needed += rows
 

@@ -27,7 +27,7 @@ from ksched.report.analysis.reasons import NO_INTERVAL, Reason
 from ksched.report.analysis.rules import Conflict
 from ksched.report.analysis.ties import is_tie
 from ksched.report.analysis.variants import PairedTest, corrected_p
-from ksched.report.answer.leaders import bar_of, is_unfit, overtakers
+from ksched.report.answer.leaders import bar_of, overtakers
 from ksched.report.answer.record import Bar, Difference, Evidence, MetricColumn, Significance
 from ksched.report.data.measurements import kept
 from ksched.report.data.opening import runs_placed_again
@@ -292,7 +292,7 @@ def bound_of(comparison: Comparison, workload: str, column: MetricColumn) -> flo
     for policy in comparison.runs[workload]:
         if comparison.mean(policy, workload, column.metric, column.part) < bound * (1 - 1e-9):
             is_refused = (policy, workload) in comparison.refusals
-            if not is_refused and not is_unfit(comparison, policy, workload, column):
+            if not is_refused and not bar_of(comparison, policy, workload, column):
                 return math.nan
     return bound
 

@@ -23,12 +23,14 @@ import importlib
 import importlib.util
 import inspect
 import math
+import pkgutil
+import sys
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache
 from pathlib import Path
 from types import ModuleType
-from typing import Any, Literal, NamedTuple, TypeVar, get_args
+from typing import Any, Literal, NamedTuple, SupportsIndex, TypeVar, get_args
 
 import numpy as np
 import numpy.typing as npt
@@ -135,6 +137,16 @@ class Metric:
                 raise InputError(problem, where=f"metric {self.name!r}")
         if not self.meaning:
             object.__setattr__(self, "meaning", " ".join((inspect.getdoc(self.function) or "").split()))
+
+    def __reduce_ex__(self, protocol: SupportsIndex) -> str | tuple[Any, ...]:
+        """Pickle one of ksched's by reference. Its function is a closure, or the decorator has taken its name."""
+        if has_shipped_code(self):
+            module, name = self.function.__module__, self.function.__name__
+            if getattr(sys.modules[module], name, None) is self:
+                return pkgutil.resolve_name, (f"{module}:{name}",)
+            if unaltered_names([self]):
+                return _shipped_metric, (self.name,)
+        return super().__reduce_ex__(protocol)
 
     def label(self, part: str) -> str:
         """Return the title of one part: "Imbalance, mean: GPU"."""
@@ -348,6 +360,10 @@ def shipped_metrics() -> dict[str, Metric]:
         for one in module.METRICS:
             _add(found, one, module.__name__)
     return {name: _with_known_parts(shipped) for name, shipped in found.items()}
+
+
+def _shipped_metric(name: str) -> Metric:
+    return shipped_metrics()[name]
 
 
 @cache

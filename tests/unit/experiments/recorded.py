@@ -47,7 +47,8 @@ def record(folder: Path, **keys: object) -> Path:
     """The experiment file ``experiment.yaml`` in ``folder`` and its results in ``out``, which is returned."""
     make_trace(folder, PODS, NODES)
     (folder / "moody.py").write_text(MOODY)
-    path = experiment_file(folder, **{**PARTING, "axes": {"policy": POLICIES, "seed": [1, 2]}, **keys})
+    trace = {"path": "trace", "replay": {"mode": "timestamp", "decisions": "counted"}}
+    path = experiment_file(folder, **{**PARTING, "trace": trace, "axes": {"policy": POLICIES, "seed": [1, 2]}, **keys})
     sweep = run_experiment(path, folder / "out", jobs=1, progress=False)
     assert not sweep.result.failed, sweep.result.failed
     return folder / "out"

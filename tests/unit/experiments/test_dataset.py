@@ -107,8 +107,9 @@ def test_every_table_of_a_real_sweep_reads_as_one(tmp_path):
     make_trace(tmp_path, [{}, {"t_submit": 5, "cpu_milli": 5000.0}])
     path = experiment_file(tmp_path, axes={"policy": {"default": {}, "best": {"score": {"BestFit": 1}}}})
     sweep = run_experiment(path, tmp_path / "r", jobs=1, progress=False)
-    written = [*TABLES[: TABLES.index("fragmentation")], "plugin_effects"]  # nobody asked for the others
-    assert {folder.name for folder in (sweep.directory / "tables").iterdir() if folder.is_dir()} == set(written)
+    written = {*TABLES[: TABLES.index("fragmentation")], "plugin_effects"}  # nobody asked for the others
+    written -= {"decisions", "events"}
+    assert {folder.name for folder in (sweep.directory / "tables").iterdir() if folder.is_dir()} == written
     for name in written:
         frame = pd.read_parquet(sweep.directory / "tables" / name)
         assert frame["run"].nunique() == (2 if len(frame) else 0), name

@@ -4,7 +4,7 @@ import pytest
 import yaml
 
 import ksched
-from ksched.errors import InputError, LessWorkWarning
+from ksched.errors import InputError
 from ksched.experiments.inspection.manifests.dump_format import import_dump
 from tests.unit.features.usage.test_declared_loads import MIB, web
 
@@ -53,8 +53,8 @@ def test_an_invalid_amount_is_refused(tmp_path, given):
 def test_a_comparison_shows_the_demand_that_packing_leaves_unserved(tmp_path):
     policies = {"spread": {}, "packed": "FirstFit"}
     result = ksched.evaluate(policies, written(tmp_path, cpu="6"), nodes=NODES, progress=False)
-    with pytest.warns(LessWorkWarning, match="packed risks too much"):
-        unserved = result.summary("unserved_cpu")["unserved_cpu"]
+    assert "risk_limits.unserved_cpu" in str(result.answer)
+    unserved = result.summary("unserved_cpu")["unserved_cpu"]
     assert unserved.to_dict() == pytest.approx({"spread": 0, "packed": 100 / 3}, abs=0.01)
 
 

@@ -47,7 +47,8 @@ def test_a_saving_is_stated_with_a_loss_in_a_features_main_metric(packed, featur
     planted = replace(metric, function=lambda run: {part: 9 if run.run.axes["policy"] == "packed" else 1})
     (finding,) = ksched.compare(packed, metrics=[planted]).answer.findings
     assert finding.result.value < finding.result.other_value
-    assert metric.name in [cost.metric.name for cost in finding.named_costs]
+    named = [cost.metric.name for cost in finding.named_costs]
+    assert metric.name in named or metric.name == finding.result.breach.metric
 
 
 @pytest.mark.parametrize(

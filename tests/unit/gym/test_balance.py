@@ -1,7 +1,6 @@
 """An agent that balances load: what it sees of usage, and its reward at each step."""
 
 import copy
-from itertools import combinations
 
 import numpy as np
 import pandas as pd
@@ -22,6 +21,7 @@ NODES = NODES.assign(risk=[3, 1, 4, 2], tier=["edge", "core"] * 2)
 DRAWN = {"share": 0.6, "spread": 0.5, "varies": 0.4}
 USAGE = {"cpu": DRAWN, "memory": DRAWN, "step": "40s"}
 SETTING = {"cluster": {"usage": USAGE}, "replay": {"estimates": "run-time"}, "defaults": "fixed"}
+SETTING["risk_limits"] = {"slowdown_mean": None}  # or an agent that takes the slow node is penalized
 
 
 def workload(seed):
@@ -113,11 +113,8 @@ def test_a_model_of_all_nodes_repeats_its_episode_although_some_are_full():
     env = ksched.gym.make(trace, extra_observations=["usage:cpu"], reward="step:usage_imbalance.cpu", **SETTING)
     rewards, states = play(env, model)
     assert any(1 < mask.sum() < len(NODES) for _, mask in states)
-    own, default = (
-        ksched.evaluate([policy], trace, seed=1, jobs=1, progress=False, **SETTING) for policy in (Agent, "default")
-    )
-    factor = own.summary("makespan").iloc[0, 0] / default.summary("makespan").iloc[0, 0]
-    assert -sum(rewards) == pytest.approx(factor * own.summary("usage_imbalance.cpu").iloc[0, 0])
+    own = ksched.evaluate([Agent], trace, seed=1, jobs=1, progress=False, **SETTING)
+    assert -sum(rewards) == pytest.approx(own.summary("usage_imbalance.cpu").iloc[0, 0])
 
 
 def test_unused_slots_and_the_state_at_a_horizon_have_the_extra_arrays():
@@ -158,9 +155,7 @@ def test_the_sum_of_the_steps_ranks_policies_as_a_comparison_does(metric, seed):
     name, part = metric.split(".")
     rows = ksched.compare(results).per_run
     values = rows[(rows["metric"] == name) & (rows["part"] == part)].set_index("policy")["value"]
-    # The periods differ by one factor, so the returns are proportional to the compared values.
-    for one, other in combinations(PREFERENCES, 2):
-        assert returns[one] / returns[other] == pytest.approx(values[one] / values[other], rel=1e-4)
+    assert returns == pytest.approx((-values).to_dict(), rel=1e-4)
     assert max(returns.values()) < 0
 
 

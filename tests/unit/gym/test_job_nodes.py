@@ -29,7 +29,8 @@ EXTRAS = ["job:weight", "job:type=web", "node:speed", "node:site=edge", "signal:
 
 def make(source=None, **keys):
     source = from_jobs(JOBS, NODES, signals=CARBON) if source is None else source
-    return ksched.gym.make(source, **{"action": "job-node", "replay": REPLAY, "window": 3, **keys})
+    defaults = {"action": "job-node", "replay": REPLAY, "window": 3, "reward": "step:job_completion_mean"}
+    return ksched.gym.make(source, **defaults | keys)
 
 
 @pytest.mark.parametrize("action", ["job", "job-node"])

@@ -139,6 +139,6 @@ def test_an_event_during_the_attempt_does_not_repeat_a_preemption(tmp_path, ends
     ]
     make_trace(tmp_path, pods, [{"cpu_milli": 4e3}])
     cluster = {"apiserver": {"request": "20ms", "response": "20ms"}, "scheduler": {"decision": "40ms"}}
-    output = run_one(tmp_path, {"mode": "timestamp", "expand": "pods"}, cluster=cluster)
+    output = run_one(tmp_path, {"mode": "timestamp", "expand": "pods", "decisions": "counted"}, cluster=cluster)
     assert [victims for (victims,) in columns(output, "decisions", "victims") if victims] == [["default/w0"]]
     assert dict(columns(output, "pods", "workload", "t_scheduled_us"))["w2"] < 6 * S

@@ -120,7 +120,7 @@ def test_diff_finds_the_same_first_difference_and_none_between_the_two_forms(res
         assert ("counted" in capsys.readouterr().out) == found.repeats_omitted == (found is counted)
     folders = [run_of(folder).folder for folder in results]
     assert ksched.diff(*folders).differing == 0
-    assert RecordedChoices.first_difference(*map(RecordedChoices.read, folders)) is None
+    assert RecordedChoices.first_difference(*(RecordedChoices.of(run_of(folder)) for folder in results)) is None
 
 
 def test_the_plugin_check_names_what_prevents_bulk_retries():

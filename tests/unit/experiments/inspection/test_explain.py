@@ -27,6 +27,7 @@ kind: KubeSchedulerConfiguration
 profiles:
   - plugins: {score: {disabled: [{name: "*"}], enabled: [{name: "last.py:Last", weight: 2}]}}
 """
+REPLAY = "{expand: pods, decisions: counted}"
 
 
 def make_trace(folder: Path, run_s: int = 100) -> None:
@@ -39,7 +40,7 @@ def record(folder: Path, keys: str = "policy: {profile: profile.yaml}", profile:
     make_trace(folder)
     (folder / "last.py").write_text(PLUGIN)
     (folder / "profile.yaml").write_text(profile)
-    (folder / "experiment.yaml").write_text(f"name: e\ntrace: {{path: trace, replay: {{expand: pods}}}}\n{keys}\n")
+    (folder / "experiment.yaml").write_text(f"name: e\ntrace: {{path: trace, replay: {REPLAY}}}\n{keys}\n")
     assert not ksched.run_experiment(folder / "experiment.yaml", folder / "out", jobs=1, progress=False).result.failed
     return folder / "out"
 
@@ -85,7 +86,7 @@ def test_installed_plugins_need_no_profile_file(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_moved_inputs_are_found_above_the_results_or_by_name(tmp_path: Path) -> None:
     moved = record(tmp_path / "before").parent.rename(tmp_path / "after")
-    assert ksched.open_run(moved / "out").step().node == "n1"
+    assert ksched.open_run(moved / "out", run_code=True).step().node == "n1"
     alone = (moved / "out").rename(tmp_path / "alone")
     with pytest.raises(InputError, match="--experiment"):
         ksched.open_run(alone)

@@ -21,9 +21,10 @@ def results(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Three pods for one node: the first runs 10 s, the second waits for it, the third never fits."""
     folder = tmp_path_factory.mktemp("lives")
     make_trace(folder, [{}, {"t_submit": 2 * S}, {"t_submit": 3 * S, "cpu_milli": 2000.0}])
+    replay = {"mode": "timestamp", "expand": "pods", "unfit_jobs": "wait", "decisions": "counted"}
     path = experiment_file(
         folder,
-        trace={"path": "trace", "replay": {"mode": "timestamp", "expand": "pods", "unfit_jobs": "wait"}},
+        trace={"path": "trace", "replay": replay},
         cluster={"runtime": {"pull_image": "1500ms", "start_container": "500ms"}},
         axes={"seed": [1, 2]},
     )

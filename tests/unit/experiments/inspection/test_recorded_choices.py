@@ -120,7 +120,7 @@ def test_an_external_scheduler_is_refused(tmp_path):
 def test_the_attempts_of_pods_with_one_name_are_not_added_up(tmp_path):
     make_trace(tmp_path, [{"run_us": 900 * S}], [{}, {}])
     faults = {"schedule": [{"at": "10s", "for": "1h", "node_crash": {"node": "n0"}}]}
-    trace = {"path": "trace", "replay": {"mode": "timestamp", "expand": "pods"}}
+    trace = {"path": "trace", "replay": {"mode": "timestamp", "expand": "pods", "decisions": "counted"}}
     path = experiment_file(tmp_path, trace=trace, faults=faults, axes={"policy": {"first": "FirstFit"}, "seed": [1]})
     ksched.run_experiment(path, tmp_path / "out", jobs=1)
     assert [row["attempt"] for row in find_run(tmp_path / "out").rows("decisions")] == [1, 1]

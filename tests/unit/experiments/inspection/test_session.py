@@ -260,7 +260,7 @@ def test_a_pod_of_a_recorded_run_is_explained_in_its_last_attempt(results: Path)
 @pytest.mark.slow
 def test_a_pod_that_fits_and_waits_for_its_group_is_not_said_to_go_anywhere(tmp_path: Path) -> None:
     make_trace(tmp_path, [{"workload_id": 0}, {"workload_id": 0, "index": 1}], gangs=True)  # room for one of the two
-    replay = {"mode": "timestamp", "horizon": "1m", "unfit_jobs": "wait"}
+    replay = {"mode": "timestamp", "horizon": "1m", "unfit_jobs": "wait", "decisions": "counted"}
     path = experiment_file(tmp_path, policy={"filter": ["GangScheduling"]}, trace={"path": "trace", "replay": replay})
     run_experiment(path, tmp_path / "out", jobs=1, progress=False)
     (pod, *_) = pq.read_table(find_run(tmp_path / "out").folder / "decisions.parquet")["pod"].to_pylist()

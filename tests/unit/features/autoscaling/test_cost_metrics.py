@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import math
-from pathlib import Path
 
 import pandas as pd
 import pytest
 
 from ksched.features.autoscaling.report import METRICS
-from ksched.report import Run, RunTables, all_metrics
+from ksched.report import all_metrics
 from ksched.report.data.column_arrays import ColumnArrays
 from tests.unit.report.fabricated import small_run
 
@@ -17,17 +16,16 @@ HOUR = 3_600_000_000
 
 
 def values(costs, finished):
-    tables = RunTables(Run(Path("nowhere"), "r1", {}, 1, {}, 4 * HOUR, True))
+    tables = small_run([{"t_finished_us": t} for t in finished], end_us=4 * HOUR)
     columns = ["node", "group", "price_per_hour", "t_from_us", "t_to_us"]
     tables._optional = {"node_costs": None if costs is None else ColumnArrays(pd.DataFrame(costs, columns=columns))}
-    tables.__dict__["replicas"] = small_run([{"t_finished_us": t} for t in finished], end_us=10).replicas
     return {metric.name: all_metrics()[metric.name](tables).get("") for metric in METRICS}
 
 
 @pytest.mark.slow
 def test_nodes_cost_their_price_for_as_long_as_they_are_there():
     costs = [("a-0", "a", 3.0, 0, 4 * HOUR), ("b-0", "b", 0.5, HOUR, 3 * HOUR)]
-    assert values(costs, [HOUR, None, 2 * HOUR]) == {
+    assert values(costs, [HOUR, None, 4 * HOUR]) == {
         "cost": 13.0,
         "cost_per_finished_pod": 6.5,
         "node_hours": 6.0,

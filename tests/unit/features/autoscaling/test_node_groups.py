@@ -57,7 +57,7 @@ def test_groups_that_never_have_a_node_are_refused(folder, options, hint):
 @pytest.mark.slow
 def test_pods_that_no_group_can_help_do_not_keep_a_run_going(folder):
     output = run(folder, groups={"a": GROUP | {"resources": {"cpu": "500m"}}}, scaler="cluster-autoscaler")
-    assert output.t_end_us == 3960 * S and not columns(output, "node_costs", "node")
+    assert output.t_end_us == 3600 * S and not columns(output, "node_costs", "node")
     assert output.warnings == (Mentions("autoscaling", "3 pods", "any group"),)
 
 
@@ -65,7 +65,8 @@ def test_pods_that_no_group_can_help_do_not_keep_a_run_going(folder):
 def test_a_group_whose_nodes_never_come_does_not_keep_a_run_going(folder):
     output = run(folder, groups={"a": GROUP | {"start_up": "20m"}}, scaler="cluster-autoscaler")
     spells = [(end - begin) // (60 * S) for begin, end in columns(output, "node_costs", "t_from_us", "t_to_us")]
-    assert set(spells) == {15} and output.t_end_us < 4 * 3600 * S
+    assert {15} <= set(spells) <= {14, 15}, "the end of the run cuts the last spell"
+    assert output.t_end_us < 4 * 3600 * S
 
 
 @pytest.mark.slow

@@ -73,9 +73,10 @@ def test_several_zones_match_a_sum_over_minutes(tmp_path, seed):
     pods = sweep.results.table("pods").to_dict("records")
     for policy in POLICIES:
         expected = dict.fromkeys(("energy", "job_energy", "carbon", "job_carbon", "energy_price"), 0.0)
+        end_us = max(pod["t_end_us"] for pod in pods if pod["policy"] == policy)
         for node in nodes:
             own = [pod for pod in pods if (pod["policy"], pod["node"]) == (policy, node["name"])]
-            for minute in range(-90, round(max(pod["t_end_us"] for pod in pods) / 60e6)):
+            for minute in range(-90, round(end_us / 60e6)):
                 if (node["zone"], minute) in rates:
                     rate = rates[node["zone"], minute]
                 if minute < 0:

@@ -108,13 +108,13 @@ def test_the_model_reads_served_usage_without_delay(model):
     assert value(result, "energy") == pytest.approx((100 + 7 * 9 + 3 * 16) * WATT_SECOND)
 
 
-def test_a_signal_counts_until_the_slowest_policy_ends(model, cluster):
+def test_a_signal_counts_until_each_run_ends(model, cluster):
     nodes = [NODE | {"speed": 1, "cpu": 64}, NODE | {"name": "b", "speed": 4, "cpu": 2}]
     signals = pd.DataFrame({"time": [0, 10, 50, 1000], "heat": [1, 2, 3, 4]})
     energy = model('nodes.signal("heat") * (1 + nodes.requested("pods"))')
     result = evaluate([job(0, 100)], nodes, energy, ("default", "MostAllocated"), signals=signals, cluster=cluster)
     until_25, until_100 = 10 + 2 * 15, 10 + 2 * 40 + 3 * 50
-    expected = [3 * until_100 * WATT_SECOND, (2 * until_100 + until_25) * WATT_SECOND]
+    expected = [3 * until_100 * WATT_SECOND, 3 * until_25 * WATT_SECOND]
     assert result.summary(["energy"])["energy"].tolist() == pytest.approx(expected)
 
 

@@ -22,8 +22,9 @@ def folder(tmp_path):
     return tmp_path
 
 
-def run(folder, *schedule, expand="pods", **keys):
-    return run_one(folder, {"mode": "timestamp", "expand": expand}, faults={"schedule": list(schedule)}, seed=1, **keys)
+def run(folder, *schedule, expand="pods", decisions="none", **keys):
+    replay = {"mode": "timestamp", "expand": expand, "decisions": decisions}
+    return run_one(folder, replay, faults={"schedule": list(schedule)}, seed=1, **keys)
 
 
 def lives(output, *names):
@@ -106,7 +107,7 @@ def test_a_kubelet_that_was_cut_off_for_a_minute_reports_what_has_ended_meanwhil
 
 @pytest.mark.slow
 def test_a_scheduler_that_is_cut_off_stands_still(folder):
-    output = run(folder, {"at": "35s", "for": "10m", "partition": {"component": "scheduler"}})
+    output = run(folder, {"at": "35s", "for": "10m", "partition": {"component": "scheduler"}}, decisions="counted")
     scheduled = [scheduled for _, scheduled in lives(output, "t_create_us", "t_scheduled_us")]
     assert scheduled[:4] == [0, 10, 20, 30] and all(635 <= time < 700 for time in scheduled[4:])
     assert all(attempt == 1 for (attempt,) in columns(output, "decisions", "attempt"))

@@ -11,6 +11,7 @@ import ksched
 from ksched.cli.app import app
 from ksched.common.result_directory.layout import planned_ids
 from ksched.experiments.runner import SweepResult
+from ksched.experiments.study.conduct import _try_requests
 from ksched.experiments.study.flags import TraceStudy
 from ksched.experiments.study.loading import given_experiment
 from ksched.experiments.study.planner import StudyPlanner, run_in_scratch
@@ -56,7 +57,7 @@ def test_an_interrupted_comparison_is_reported_and_resumed_and_then_simulates_no
         return " ".join(result.output.split())
 
     monkeypatch.setattr(SweepResult, "add", add_or_interrupt)
-    monkeypatch.setattr("ksched.experiments.study.planner._LONG_WAIT_S", 0)
+    monkeypatch.setattr("ksched.experiments.study.conduct._LONG_WAIT_S", 0)
     monkeypatch.setattr("ksched.experiments.study.defaults.replicates.fewest_replicates", lambda *_: 2)
     text = compare(130)
     assert re.search(r"first replay, .*the other 4 replays .*--draws 0 and --rival none .*dask://", text)
@@ -80,7 +81,7 @@ def planner_of(history, folder, policy="KRR", notify=None):
 def test_a_plugin_that_cannot_act_is_named_after_its_first_replay(tmp_path):
     messages = []
     planner = planner_of(oversized().template(operator="Kafka"), tmp_path, notify=messages.append)
-    planner.try_requests(run_in_scratch, 1)
+    _try_requests(planner, run_in_scratch, 1)
     text = " ".join(map(str, messages))
     assert len(planner.run_ids) == 2
     assert re.search("changed no request.*Kafka", text)
@@ -128,12 +129,13 @@ def test_a_job_that_outlasts_the_history_changes_no_advice():
     assert result.table("requests").set_index("name")["advised_cpu_milli"]["web"] > 700
 
 
-def test_an_objective_rolls_out_requests_and_warns_once_it_has_both_kinds_of_candidates(capsys):
-    with ksched.Objective(oversized().trace(), defaults="auto", baseline="FirstFit", seed=1) as objective:
+def test_an_objective_rolls_out_requests_only_if_it_is_told_when():
+    keys = {"defaults": "auto", "baseline": "FirstFit", "seed": 1}
+    with ksched.Objective(oversized().trace(), **keys) as objective:
+        assert "right_sizing: {after: 12h}" in objective("KRR").error
+    with ksched.Objective(oversized().trace(), right_sizing={"after": "12h"}, **keys) as objective:
         assert objective("KRR").value == pytest.approx(1, abs=0.01)
-        assert "both kinds" not in capsys.readouterr().err
         assert objective("BestFit").value == pytest.approx(3)
-        assert "both kinds together, pass right_sizing={'after': '12h'}" in capsys.readouterr().err
 
 
 class Peak:

@@ -252,7 +252,7 @@ def test_each_form_of_table_is_read(tmp_path, name, text):
 )
 def test_a_speed_that_may_be_no_factor_is_refused(tmp_path, name, text):
     (tmp_path / name).write_text(text)
-    with pytest.raises(KschedError, match=rf"(?s){name}.*3.*is high for a factor.*'speed factor'"):
+    with pytest.raises(KschedError, match=rf"(?s){name}:[23].*is unlikely to be a factor.*'speed factor'"):
         evaluate([job("j", 0, 150)], tmp_path / name)
 
 

@@ -6,7 +6,7 @@ import pandas as pd
 import pytest
 
 import ksched
-from ksched.cluster.kubelet.execution.work import Work
+from ksched.cluster.kubelet.execution import work
 from ksched.features.traffic.log import NODE, CallResult, TrafficLog
 from ksched.features.traffic.options import Call, TrafficOptions
 from ksched.traces import from_jobs
@@ -85,7 +85,7 @@ def test_random_neighbours_give_what_the_proxies_give(rule):
 
 @pytest.mark.parametrize(("timeout", "latency_us"), [("1s", 10**6), (0, 0)])
 def test_a_stalled_replica_loses_its_requests_even_without_work(route, monkeypatch, timeout, latency_us):
-    monkeypatch.setattr(Work, "_asked", lambda self, pod, node, neighbours: float(node.name != "n0"))
+    monkeypatch.setattr(work, "checked_speed", lambda model, pod, node, neighbours: float(node.name != "n0"))
     pods = [("client", 2, 1, 0, None), ("web", 0, 1, 0, None), ("web", 1, 1, 0, None)]
     call = CALL | {"begin": "10s", "work": 0}
     result = replay(trace_of(pods), route | {"run_time": NEIGHBOURS}, call, {"horizon": "100s"}, timeout=timeout)
