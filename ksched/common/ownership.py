@@ -82,8 +82,7 @@ class OwnFiles:
                 yield staging
                 self._publish(staging, names)
         except OSError as error:
-            where = str(error.filename or self.folder)
-            raise InputError(f"{_CANNOT_WRITE}: {error.strerror or error}", where=where) from error
+            raise InputError(f"{_CANNOT_WRITE}: {error.strerror or error}", where=str(self.folder)) from error
 
     def require_free(self, names: Iterable[str]) -> None:
         """Raise InputError if files that ksched did not write have some of these names."""

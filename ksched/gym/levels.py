@@ -28,11 +28,11 @@ class Level:
         raise NotImplementedError
 
     def take(self) -> tuple[Int64Array, FloatArray]:
-        """Return when each level since the last call began (ns), and its product with its duration (ns)."""
+        """Return when each level since the last call began and the last one ended (ns), and the levels."""
         now = self._cluster.kernel.now
         times, levels = self._levels_until(now)
         self._since = now
-        return times, levels * np.diff(times, append=now)
+        return np.append(times, now), levels
 
     def _levels_until(self, now: int) -> tuple[Int64Array, FloatArray]:
         levels = self._levels

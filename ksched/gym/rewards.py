@@ -8,6 +8,8 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
+import numpy as np
+
 from ksched.errors import InputError
 from ksched.experiments.plan import Plan
 from ksched.experiments.study.metrics import experiment_metrics, require_values
@@ -256,10 +258,9 @@ class _TimeAverage(Stepwise):
         """Weigh the level by its share of the metric's period, which the reference has too."""
         periods = state_periods(reference.tables)
         period_us = sum(end - begin for begin, end in periods)
-        times_ns, areas_ns = level.take()
-        is_measured = time_within(periods, times_ns // 1000, times_ns // 1000 + 1) > 0
-        measured_us = float(areas_ns[is_measured].sum()) / 1000
-        return -measured_us / max(period_us, 1)
+        edges_ns, values = level.take()
+        durations_us = time_within(periods, edges_ns[:-1] / 1000, edges_ns[1:] / 1000)
+        return -float(values @ durations_us) / max(period_us, 1)
 
 
 class _TimeOfJobs(Stepwise):
@@ -269,8 +270,8 @@ class _TimeOfJobs(Stepwise):
 
     def accrued(self, level: levels.Level, step: Step, reference: Reference) -> float:
         """Do so with the time that pods ran."""
-        _, areas_ns = level.take()
-        return -float(areas_ns.sum()) / SECOND / step.pods
+        edges_ns, values = level.take()
+        return -float(values @ np.diff(edges_ns)) / SECOND / step.pods
 
 
 class _Makespan(Stepwise):

@@ -131,7 +131,7 @@ def test_a_barred_answer_is_short_and_names_its_victim_once():
     Console(width=80, file=printed).print(one_screen(result.comparison, 80))
     text = printed.getvalue()
     assert len(text.split()) <= 125 and len(text.splitlines()) <= 19, text  # the command adds two paths
-    assert text.partition("‡ no win")[0].count("small") == 1 and "job" not in text.lower(), text
+    assert text.partition("‡")[0].count("small") == 1 and "job" not in text.lower(), text
 
 
 def test_keys_change_and_lift_limits():

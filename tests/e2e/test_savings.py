@@ -218,7 +218,7 @@ def test_an_objective_enforces_a_limit():
     with ksched.Objective(JOBS, limits={"nodes_in_use_mean": "baseline"}, **keys) as objective:
         assert objective(Largest).value == 10
         assert "the limit on nodes in use (2 against 1; limit: 1)" in objective(Smallest).error
-    with pytest.raises(InputError, match="preferences_met has no value"):
+    with pytest.raises(InputError, match="preferences_met needs pods with a preferred"):
         ksched.Objective(JOBS, limits={"preferences_met": 90}, **keys)
     with pytest.raises(InputError, match="expected a number or 'baseline'"):
         ksched.Objective(JOBS, limits={"nodes_in_use_mean": "few"}, **keys)

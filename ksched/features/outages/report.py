@@ -165,8 +165,8 @@ def _stuck_by_service(run: RunTables) -> dict[str, float]:
     by_service=_stuck_by_service,
 )
 def stuck_pods_worst(run: RunTables) -> float:
-    """The most pods of any one DaemonSet, CronJob or unstarted service that waited over 15 minutes and never got a
-    node. These have no outage time."""
+    """The most pods of any one DaemonSet, CronJob or unstarted service that were rejected, or waited over 15 minutes
+    and never got a node. These have no outage time."""
     return math.nan if run.optional("availability") is None else max(_stuck_by_service(run).values(), default=0.0)
 
 

@@ -153,7 +153,7 @@ class Run:
         """Read a table like :meth:`table`, as Arrow."""
         if table in self.deferred_tables:
             return self._complete(table, columns)
-        if table in DECISION_TABLES and self.config.get("replay", {}).get("decisions") == "none":
+        if self._is_replayed(table):
             derived = self._replayed(table)
         elif table in MIGRATED_TABLES:
             derived = self._migrated(table)
@@ -194,6 +194,9 @@ class Run:
             self._completed[table] = completed(self._spec_for(table), table, self._read(table))
         return self._completed[table].select(stored.column_names)
 
+    def _is_replayed(self, table: str) -> bool:
+        return table in DECISION_TABLES and self.config.get("replay", {}).get("decisions") == "none"
+
     def _replayed(self, table: str) -> pa.Table:
         from ksched.experiments.inspection.deferred_tables import decision_tables
 
@@ -217,14 +220,11 @@ class Run:
         )
 
     def column_names(self, table: str) -> list[str]:
-        """List the columns of a stored table without reading its rows."""
+        """List the columns of a table, without reading the rows of a stored one."""
+        if self._is_replayed(table):
+            return list(self._replayed(table).column_names)
         with self._open(table) as file:
             return list(file.schema_arrow.names)
-
-    def batches(self, table: str, columns: Sequence[str]) -> Iterator[pa.RecordBatch]:
-        """Stream those of ``columns`` that a stored table has, in bounded memory."""
-        with self._open(table) as file:
-            yield from file.iter_batches(columns=[name for name in columns if name in file.schema_arrow.names])
 
     def _read(self, table: str, columns: Sequence[str] | None = None) -> pa.Table:
         with self._open(table) as file:
@@ -300,11 +300,6 @@ class InMemoryRun(Run):
     def column_names(self, table: str) -> list[str]:
         """List the columns of a table."""
         return list(self._read(table).column_names)
-
-    def batches(self, table: str, columns: Sequence[str]) -> Iterator[pa.RecordBatch]:
-        """Yield those of ``columns`` that the table has."""
-        found = self._read(table)
-        yield from found.select([name for name in columns if name in found.column_names]).to_batches()
 
 
 @dataclass(frozen=True)
@@ -825,8 +820,7 @@ def _rows_by_cell(
         table = _with_own_columns(cells[0], name, columns, axes)
         times = None
         if cells[0].is_window_of_replay:
-            with cells[0]._open(name) as file:
-                keys = [key for key in ("t_us", "job", "workload") if key in file.schema_arrow.names]
+            keys = [key for key in ("t_us", "job", "workload") if key in cells[0].column_names(name)]
             times = counting.row_times(RunTables(cells[0]), cells[0].arrow(name, keys)) if keys else None
         for run in cells:
             yield run, to_pandas(table if times is None else table.filter(pa.array(RunTables(run).is_measured(times))))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import numpy as np
 import pandas as pd
 
+from ksched.common.accounting import states
 from ksched.report.data.occupancy import measured_us
 from ksched.report.data.results import RunTables
 
@@ -23,12 +24,18 @@ def sum_by_service(run: RunTables, by_job: pd.Series[float]) -> pd.Series[float]
 
 
 def stuck_pods(run: RunTables) -> pd.Series[float]:
-    """Count each job's pods that waited long in the measured time, and never got a node."""
+    """Count each job's pods that never got a node, and waited long in the measured time or were rejected.
+
+    A pod that no node can hold is rejected at once, unless the policy may still change its requests.
+    """
     pods = run.replay.pods
     pending = pods[pods["t_scheduled_us"].isna()]
     ends_us = pending["t_end_us"].to_numpy(np.int64, na_value=run.run.t_end_us)
     waits_us = measured_us(run, pending["t_create_us"].to_numpy(np.int64), ends_us)
-    return pending["job"][waits_us > _MAX_PENDING_US].astype(str).value_counts().astype(float)
+    waiting = pending["job"][waits_us > _MAX_PENDING_US]
+    replicas = run.replay.replicas
+    rejected = replicas["job"][replicas["reason"].astype(str).str.startswith(states.REJECTED)]
+    return pd.concat([waiting.astype(str), rejected.astype(str)]).value_counts().astype(float)
 
 
 def nonzero(by_service: pd.Series[float]) -> dict[str, float]:

@@ -21,7 +21,8 @@ NODES = NODES.assign(risk=[3, 1, 4, 2], tier=["edge", "core"] * 2)
 DRAWN = {"share": 0.6, "spread": 0.5, "varies": 0.4}
 USAGE = {"cpu": DRAWN, "memory": DRAWN, "step": "40s"}
 SETTING = {"cluster": {"usage": USAGE}, "replay": {"estimates": "run-time"}, "defaults": "fixed"}
-SETTING["risk_limits"] = {"slowdown_mean": None}  # or an agent that takes the slow node is penalized
+# A breach would add a penalty to the metric.
+SETTING["risk_limits"] = dict.fromkeys(["slowdown_mean", "unserved_cpu", "memory_evictions", "oom_kills"])
 
 
 def workload(seed):

@@ -8,15 +8,17 @@ from pathlib import Path
 import pytest
 
 from ksched.report.cache import Printed, chart_library, is_cacheable, load_summary, store_summary
+from ksched.report.own_report import own_report
 
 
 @pytest.fixture
 def results(tmp_path: Path) -> Path:
     for name, text in {
-        "experiment.yaml": "name: a\n", "plan.json": "{}", "report/index.html": "page", "runs/1/run.json": "{}",
+        "experiment.yaml": "name: a\n", "plan.json": "{}", "runs/1/run.json": "{}",
     }.items():  # fmt: skip
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
+    own_report(tmp_path / "report").replace({"index.html": b"page"})
     store_summary(tmp_path, Printed("table", 80))
     return tmp_path
 

@@ -44,15 +44,16 @@ def test_different_preemption_rules_are_incomparable(tmp_path, names, keys, diff
     make_trace(tmp_path, LONG_THEN_URGENT)
     comparison = compared(tmp_path, {name: POLICIES[name] for name in names.split()}, **keys)
     row = comparison.row(names.split()[1], comparison.workloads[0], "job_completion_mean")
-    texts = (row["note"], finding(comparison), " ".join(warnings(comparison)))
-    assert [row["verdict"] == "incomparable", *("on_preemption" in text for text in texts)] == [differ] * 4
+    assert (row["verdict"] == "incomparable") == differ
+    assert ("on_preemption" in finding(comparison)) == differ
 
 
-def test_no_winner_among_rivals_of_a_baseline_that_preempts_nothing(tmp_path):
+def test_policies_with_different_rules_are_each_compared_with_a_baseline_that_preempts_nothing(tmp_path):
     make_trace(tmp_path, [{**pod, "priority": 0} for pod in LONG_THEN_URGENT])
     comparison = compared(tmp_path, {"fifo": {}, "shipped": POLICIES["shipped"], "own": POLICIES["own"]})
     assert comparison.frame["comparable"].all()
-    assert "No winner: preempted jobs lost work under shipped, but kept their work under own" in finding(comparison)
+    assert "own has 25% lower mean JCT than fifo" in finding(comparison)
+    assert "than shipped" not in finding(comparison)
 
 
 def test_the_rules_themselves_can_be_compared(tmp_path):

@@ -119,7 +119,7 @@ def test_a_policy_that_breaks_a_rule_does_not_win(keys, baseline, mine, rule, ev
     assert violation.rule == rule
     assert evidence in violation.evidence
     assert violation.evidence in finding(comparison)
-    assert gaps(comparison, "base") == []
+    assert not any(hasattr(gap, "rule") for gap in gaps(comparison, "base"))
     assert not comparison.frame.query("better == 'lower' and diff < 0")["comparable"].any()
 
 

@@ -35,7 +35,8 @@ KINDS = {
 def _spec(folder, pods):
     make_trace(folder, [{"t_submit": i * S, "run_us": S // 2} for i in range(pods)])
     controllers = {"controllers": {"terminated_pods": 5}}
-    file = experiment_file(folder, trace={"path": "trace", "replay": {"expand": "pods"}}, cluster=controllers)
+    replay = {"expand": "pods", "decisions": "counted"}
+    file = experiment_file(folder, trace={"path": "trace", "replay": replay}, cluster=controllers)
     return make_plan(load_experiment(file)).selected[0]
 
 

@@ -28,8 +28,12 @@ def replay(policy=None, **cluster):
     nodes = pd.DataFrame(
         {"name": list("abcd"), "cpu": [8, 8, 3, 8], "mem_gb": 8, "taints": ["", "", "", "x:NoSchedule"]}
     )
-    with patch.object(drivers, "SAMPLES", 20):
-        return ksched.evaluate({"p": policy or {}}, jobs, nodes=nodes, cluster=cluster, jobs=1, progress=False)
+    return ksched.evaluate({"p": policy or {}}, jobs, nodes=nodes, cluster=cluster, jobs=1, progress=False)
+
+
+@pytest.fixture(autouse=True)
+def few_samples(monkeypatch):
+    monkeypatch.setattr(drivers, "SAMPLES", 20)
 
 
 def counting(cls, method):

@@ -35,7 +35,7 @@ def test_a_job_runs_for_its_time(tmp_path):
 @pytest.mark.slow
 def test_a_second_job_waits_until_the_first_has_left(tmp_path):
     make_trace(tmp_path, [{}, {"t_submit": 1 * S}])
-    output = run_one(tmp_path, {"mode": "timestamp"})
+    output = run_one(tmp_path, {"mode": "timestamp", "decisions": "counted"})
     (first, second) = columns(output, "pods", *TIMES)
     assert first == (0, 0, 0, 10 * S)
     assert second == (1 * S, 10 * S, 10 * S, 20 * S)
@@ -62,7 +62,7 @@ def test_pods_that_can_never_run_end_the_run_as_censored(tmp_path):
         ("w0", "scheduled", None, False),
         ("w1", "unschedulable", "Insufficient cpu", True),
     ]
-    assert output.t_end_us == 370 * S  # the last departure, and time for the scheduler's periodic retry
+    assert output.t_end_us == 10 * S  # the last departure
 
 
 @pytest.mark.slow
@@ -158,7 +158,7 @@ def test_a_pod_of_a_batch_has_arrived_when_the_scheduler_tries_it(tmp_path, monk
     make_trace(tmp_path, [small, large | gpu], [{"cpu_milli": 5000.0, "gpu_count": 4}])
     output = run_one(
         tmp_path,
-        {"mode": "inflate", "resource": "cpu", "ratio": 0.1, "batch": 2},
+        {"mode": "inflate", "resource": "cpu", "ratio": 0.1, "batch": 2, "decisions": "counted"},
         policy={"filter": ["GpuShare"]},
         probes=["fragmentation"],
     )
@@ -187,7 +187,8 @@ def test_a_snapshot_tries_everything_once(tmp_path):
 @pytest.mark.slow
 def test_decisions_keep_the_best_nodes_with_weighted_scores(tmp_path):
     make_trace(tmp_path, [{"cpu_milli": 500.0}], [{"memory_b": 2 * GIB}, {"memory_b": 4 * GIB}])
-    output = run_one(tmp_path, {"mode": "snapshot"}, policy={"score": {"FreeMemory": 1, "NodeResourcesFit": 2}})
+    policy = {"score": {"FreeMemory": 1, "NodeResourcesFit": 2}}
+    output = run_one(tmp_path, {"mode": "snapshot", "decisions": "counted"}, policy=policy)
     ((top, node, score, tied),) = columns(output, "decisions", "top", "node", "score", "tied")
     # Least allocated on n1: half the cpu and three quarters of the memory stay free.
     assert top[0] == {"node": "n1", "total": 100 + 2 * 62, "scores": [("FreeMemory", 100), ("NodeResourcesFit", 124)]}

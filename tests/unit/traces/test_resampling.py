@@ -206,7 +206,7 @@ def test_until_does_not_add_draws_to_narrow_an_interval(folder, compared, tmp_pa
     text = command("compare", path, "-o", tmp_path / "out", "-j", 1, "--until", "job_wait_mean=1%", "--no-figures")
     assert "not reached" in text and "only a longer trace" in text
     results = ksched.open_results(tmp_path / "out")
-    assert sorted({run.seed for run in results.finished}) == list(range(11))
+    assert {run.seed for run in results.finished} == {42, *range(1, 11)}
     row = pd.read_parquet(tmp_path / "out/report/tables/comparison.parquet").query("metric == 'job_wait_mean'").iloc[0]
     assert {"fifo": row["baseline"], "sjf": row["value"]} == waits(compared)
 
@@ -233,7 +233,7 @@ def test_a_search_on_other_draws_of_the_same_trace_gets_no_verdict(folder, tmp_p
     path = tuning_file(folder, {"seed": [7, 8]}, fragment(folder, draws=8), seed=[1, 2, 3, 4, 5, 6])
     tuned = ksched.tune(path, tmp_path / "out", jobs=1)
     assert {run.seed for run in ksched.open_results(tuned.search).finished} == {7, 8}
-    assert {run.seed for run in tuned.sweep.results.finished} == set(range(7))
+    assert {run.seed for run in tuned.sweep.results.finished} == {42, *range(1, 7)}
     assert tuned.trials["job_wait_mean"].max() < 0
     row = ksched.compare(tuned.sweep.results).frame.query("metric == 'job_wait_mean'").iloc[0]
     assert row["p_holm"] < 0.05 and row["verdict"] == "undecided" and row["note"].startswith(Reason.TUNED_ON_TRACE)

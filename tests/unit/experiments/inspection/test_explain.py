@@ -89,7 +89,7 @@ def test_moved_inputs_are_found_above_the_results_or_by_name(tmp_path: Path) -> 
     assert ksched.open_run(moved / "out", run_code=True).step().node == "n1"
     alone = (moved / "out").rename(tmp_path / "alone")
     with pytest.raises(InputError, match="--experiment"):
-        ksched.open_run(alone)
+        ksched.open_run(alone, run_code=True)
     assert ksched.open_run(alone, experiment=moved).step().node == "n1"
     with pytest.raises(InputError, match="typo"):
         ksched.explain_run(alone, "a", experiment=tmp_path / "typo")

@@ -169,7 +169,7 @@ def test_the_nodes_of_sampled_services_count_until_the_last_sample():
 def test_an_agent_is_rewarded_by_measured_usage(policy):
     gym = pytest.importorskip("ksched.gym", exc_type=ImportError)
     trace = trace_of(Replica("a", {0: (3, 1)}), Replica("b", {0: (2, 1)}), nodes=2)
-    limits = {"unserved_cpu": None}  # whose breach would add a penalty
+    limits = {"unserved_cpu": None, "unserved_cpu_worst": None}  # whose breach would add a penalty
     with gym.make(trace, policy=policy, reward="unserved_cpu", risk_limits=limits) as env:
         env.reset(seed=1)
         assert [env.step(0)[1] for _ in "ab"] == pytest.approx([0, -20])

@@ -158,7 +158,7 @@ def test_names_in_the_source_of_a_plugin_do_not_select_the_path(tmp_path):
 def test_a_rejection_restarts_the_run_and_its_streamed_tables(tmp_path, monkeypatch):
     monkeypatch.setattr("ksched.runs.recording.decision_log.ROWS", 2)
     make_trace(tmp_path, [{"t_submit": t * S} for t in (0, 10, 20, 30, 31)])
-    trace = {"path": "trace", "replay": TIMED | {"expand": "pods"}}
+    trace = {"path": "trace", "replay": TIMED | {"expand": "pods", "decisions": "counted"}}
     path = experiment_file(tmp_path, trace=trace, axes={"policy": {"blind": {"disable": ["NodeResourcesFit"]}}})
     output = run(replace(make_plan(load_experiment(path)).selected[0], folder=tmp_path))
     assert output.path == "full"
