@@ -82,7 +82,8 @@ class OwnFiles:
                 yield staging
                 self._publish(staging, names)
         except OSError as error:
-            raise InputError(f"{_CANNOT_WRITE}: {error.strerror or error}", where=str(self.folder)) from error
+            obstacle = error.filename if os.path.lexists(error.filename or "") else self.folder
+            raise InputError(f"{_CANNOT_WRITE}: {error.strerror or error}", where=str(obstacle)) from error
 
     def require_free(self, names: Iterable[str]) -> None:
         """Raise InputError if files that ksched did not write have some of these names."""

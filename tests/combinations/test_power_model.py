@@ -7,7 +7,7 @@ from tests.combinations.features import draw_scenario
 
 pytestmark = pytest.mark.slow
 
-METRICS = ("energy", "job_energy", "carbon", "energy_to_own_end", "power_final")
+METRICS = ("energy", "job_energy", "carbon", "power_final")
 
 
 def energy_metrics(folder, seed, features):

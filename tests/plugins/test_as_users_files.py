@@ -21,6 +21,8 @@ from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from ksched.framework.configure.about import about
 from ksched.framework.configure.registry import STRATEGIES
+from ksched.framework.plugin_record import PluginRecord
+from ksched.framework.score_scale import INTEGER_SCALE
 from ksched.runs.simulation import simulate
 from ksched.traces import from_jobs, write_trace
 from tests.clusters.dumps import random_dump
@@ -106,7 +108,9 @@ def tables(keys, folder):
 @pytest.mark.sample(12)
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [*PLUGINS, *DESCHEDULING])
-def test_a_copy_of_a_shipped_plugin_gives_the_same_tables(tmp_path, traces, name):
+def test_a_copy_of_a_shipped_plugin_gives_the_same_tables(tmp_path, traces, name, monkeypatch):
+    # The one intended difference is that a user's scores are not truncated.
+    monkeypatch.setattr(PluginRecord, "scale_at", lambda *_: INTEGER_SCALE)
     cls = PLUGINS.get(name) or DESCHEDULING[name]
     source = Path(inspect.getfile(cls))
     shutil.copy(source, tmp_path / "mine.py")

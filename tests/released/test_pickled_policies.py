@@ -29,7 +29,7 @@ def results(request, tmp_path):
 @pytest.mark.parametrize("results", RELEASES, indirect=True)
 def test_a_pickled_policy_is_simulated_again(results):
     run = find_run(results, axes={"policy": "mine"}).folder
-    explained = ksched.explain_run(run, "job-0")
+    explained = ksched.explain_run(run, "job-0", run_code=True)
     assert not isinstance(explained, StoredExplanation)
     assert explained.decision.node == "c"  # the smallest
     assert "stored tables" not in command("life", run, "--pod", "job-5")
@@ -42,7 +42,8 @@ def test_a_pickled_policy_is_simulated_again(results):
 def test_a_pickle_that_cannot_be_loaded_gives_its_own_error(results):
     (pickle,) = results.glob("inputs/*.pkl")
     pickle.write_bytes(pickle.read_bytes().replace(b"RunningWorkload", b"MissingWorkload"))
-    text = " ".join(command("explain", find_run(results, axes={"policy": "mine"}).folder, "--pod", "job-0").split())
+    run = find_run(results, axes={"policy": "mine"}).folder
+    text = " ".join(command("explain", run, "--pod", "job-0", "--run-code").split())
     assert "stored tables" in text
     assert "cannot load the plugin snapshot" in text
     assert "unknown plugin" not in text

@@ -3,7 +3,6 @@
 import json
 import shutil
 
-import numpy as np
 import pandas as pd
 import pytest
 import yaml
@@ -15,7 +14,7 @@ from ksched.report.analysis.reasons import Reason
 from ksched.traces.edit import TraceEdits, edit_trace
 from tests.released.archives import unpacked
 from tests.released.test_inspection import command
-from tests.released.test_stored_files import TIME_AVERAGES
+from tests.released.test_stored_files import OF_STATE, as_named_now
 
 RESAMPLED = "0.5.0/resampled"
 BOOTSTRAPPED = "0.6.0/resampled"
@@ -54,18 +53,16 @@ pytestmark = pytest.mark.slow
 
 
 def assert_same_values(both):
-    """Only a run that ends before another of its workload may have other time averages."""
+    """The measures of the cluster's state now cover a period that follows from the input. All others are the same."""
     # A corrected result: a pool of which a run bought nothing had no value there, and so no weight in the mean.
     is_pool = both["metric"].str.endswith("_by_pool") & both["value_now"].eq(0)
     both = both.assign(value_then=both["value_then"].mask(is_pool, both["value_then"].fillna(0)))
-    is_average = both["metric"].isin(TIME_AVERAGES)
+    is_average = both["metric"].isin(OF_STATE)
     assert both["value_now"][~is_average].tolist() == pytest.approx(
         both["value_then"][~is_average].tolist(), nan_ok=True
     )
     averages = both[is_average]
     assert averages["value_now"].isna().equals(averages["value_then"].isna())
-    is_same = np.isclose(averages["value_now"], averages["value_then"], equal_nan=True)
-    assert pd.Series(is_same).groupby(averages["run_id"].to_numpy()).all().any()
 
 
 @pytest.fixture
@@ -84,7 +81,7 @@ def run_of(folder, policy, draw):
 
 def assert_same_figures(folder, results):
     keys = ["run_id", "seed", "metric", "part"]
-    then = pd.read_csv(folder / "per_run.csv", dtype=dict.fromkeys(keys, "str"))
+    then = as_named_now(pd.read_csv(folder / "per_run.csv", dtype=dict.fromkeys(keys, "str")))
     now = pd.read_csv(next((results / "report").rglob("per_run.csv")), dtype=dict.fromkeys(keys, "str"))
     both = then.merge(now, on=keys, how="left", suffixes=("_then", "_now"))
     if folder.name == "traffic":  # a corrected result: its time averages covered only the start-up of its services
@@ -98,7 +95,7 @@ def last_placement(run):
 
 def assert_simulated_again(run, baseline):
     decision = last_placement(run)
-    explained = ksched.explain_run(run.folder, decision["pod"])
+    explained = ksched.explain_run(run.folder, decision["pod"], run_code=True)
     assert not isinstance(explained, StoredExplanation)
     assert explained.decision.node == decision["node"]
     lived = json.loads(command("life", run.folder, "--pod", decision["pod"], "-o", "json"))

@@ -14,13 +14,17 @@ from ksched.report.metrics.registry import all_metrics
 from tests.released.archives import VERSIONS, unpacked
 
 KEYS = ["policy", "workload", "seed", "run_id", "metric", "part"]
-TIME_AVERAGES = ("imbalance_mean", "stranded_mean", "usage_imbalance", "overloaded_time", "nodes_mean")
+OF_STATE = (
+    *("imbalance_mean", "imbalance_max", "stranded_mean", "stranded_max"),
+    *("usage_imbalance", "overloaded_time", "nodes_mean"),
+)
+ENERGY_TOTALS = ("energy", "energy_price", "carbon")
 CORRECTED = {
     "follow a job across its attempts": r"(pending|completion|job_completion|waiting_by_\w+)_(mean|p\d+|censored)",
     "an eviction is not a completion": r"finished_pods|makespan",
     "exact integrals instead of samples": r"(allocation|imbalance)_(mean|max)",
     "relative to the nominal run time": r"slowdown_\w+|finish_time_fairness_\w+",
-    "lasts until the slowest policy has finished": "|".join(TIME_AVERAGES),
+    "covers a period that follows from the input": "|".join(OF_STATE),
     "counts every lost attempt": r"wasted_work",
 }
 """Metrics that releases computed wrongly, by correction. They keep their keys; all others keep their values too."""
@@ -52,10 +56,18 @@ def version(request: pytest.FixtureRequest) -> Path:
     return unpacked(request.param)
 
 
+def as_named_now(then: pd.DataFrame) -> pd.DataFrame:
+    """Let the totals to a run's own end replace those that lasted until the slowest policy had finished."""
+    names = {f"{name}_to_own_end": name for name in ENERGY_TOTALS}
+    replaced = [name for old, name in names.items() if then["metric"].eq(old).any()]
+    return then[~then["metric"].isin(replaced)].replace({"metric": names})
+
+
 @pytest.mark.slow
 def test_stored_results_give_the_figures_they_gave_then(version: Path) -> None:
     texts = dict.fromkeys(KEYS, "str")
     then = pd.read_csv(version / "per_run.csv", dtype=texts, keep_default_na=False, na_values={"value": ""})
+    then = as_named_now(then)
     now = ksched.compare(ksched.open_results(version / "results")).per_run
     assert set(then["metric"]) <= set(all_metrics())
     both = then.merge(now, on=KEYS, how="left", suffixes=("_then", "_now"))

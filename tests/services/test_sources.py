@@ -167,10 +167,12 @@ class TestEntryPoints:
         assert result.answer.column == comparison_of(output(seed, source)).answer.column
 
     def test_an_objective_gives_the_values_of_the_command(self, trace, output, source, seed):
-        with ksched.Objective(trace(seed, source), metrics=RISKS, isolate=False, **AUTOSCALED, **ONCE) as objective:
+        folder = output(seed, source)
+        rollout = yaml.safe_load((folder / "experiment.yaml").read_text())["cluster"]["right_sizing"]
+        keys = AUTOSCALED | ONCE | {"right_sizing": rollout}
+        with ksched.Objective(trace(seed, source), metrics=RISKS, isolate=False, **keys) as objective:
             outcome = objective("KRR")
         assert outcome.error is None
-        folder = output(seed, source)
         assert outcome.value == pytest.approx(comparison_of(folder).answer.findings[0].result.value)
         risks = {f"{name} of KRR": outcome.metrics[name] for name in RISKS}
         assert risks == pytest.approx(values(folder, RISKS, ["KRR"]))

@@ -17,7 +17,7 @@ from ksched.report.charts.curves import time_figures
 from ksched.report.charts.figure import Figure
 from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.counting import Period, durations_us, state_periods
-from ksched.report.data.occupancy import has_served_usage, measured_us, usage_states
+from ksched.report.data.occupancy import exceeds_every_node, has_served_usage, measured_us, usage_states
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.data.services import measured_days, nonzero, sum_by_service
 from ksched.report.metrics.needs import TIMED, feature_need
@@ -169,12 +169,13 @@ def kills_worst(run: RunTables) -> float:
 
 @once_a_run
 def _core_seconds(run: RunTables, table: str) -> pd.Series[float] | None:
-    """Sum a table by job, over the measured time."""
+    """Sum a table by job, over the measured time. A service that no node can hold is left out, as if rejected."""
     rows = run.optional(table)
     if rows is None or not run.run.pending_time_meaningful:
         return None
     share = _measured_share(run, rows["t_from_us"].to_numpy(np.float64), rows["t_to_us"].to_numpy(np.float64))
-    return (rows["core_s"] * share).groupby(rows["job"]).sum()
+    unfit = run.replay.replicas["job"][exceeds_every_node(run.replay)]
+    return (rows["core_s"] * share).groupby(rows["job"]).sum().drop(unfit, errors="ignore")
 
 
 def _measured_share(run: RunTables, begins: Floats, ends: Floats) -> Floats:

@@ -12,7 +12,7 @@ from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Bools, Floats
 from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.counting import timeline_of
-from ksched.report.data.occupancy import REQUEST, mean_capacity
+from ksched.report.data.occupancy import REQUEST, exceeds_every_node, mean_capacity
 from ksched.report.data.results import RunTables, is_among, last_attempts
 
 MIN_UPTIME = 0.5
@@ -71,7 +71,7 @@ def _delivered(replay: RunTables) -> Work:
     shares = [replicas.ints(REQUEST[resource]) / amount for resource, amount in mean_capacity(replay).items()]
     share = np.max(shares, axis=0, initial=0.0)
     # Most runs reject a service that no node can hold. It must not weigh more in one that lets it wait.
-    planned_s = np.where(_exceeds_every_node(replay), 0, _planned_lifetimes_s(replay))
+    planned_s = np.where(exceeds_every_node(replay), 0, _planned_lifetimes_s(replay))
     size = share * np.where(is_batch, nominal_s, planned_s)
     delivered = size * progress
     lifetime_s = np.where(is_done, planned_s, np.minimum(planned_s, _lifetimes_s(replay)))
@@ -98,16 +98,6 @@ def _delivered(replay: RunTables) -> Work:
         uptime=_share(uptime[counts & ~is_batch].sum(), size[counts & ~is_batch].sum()),
         never_ran=_share(delivered[~counts].sum(), size.sum()),
     )
-
-
-def _exceeds_every_node(replay: RunTables) -> Bools:
-    """Mark the replicas that never started, and request more of a resource than any node has."""
-    replicas = columns_of(replay, "replicas")
-    nodes = columns_of(replay, "nodes")
-    is_larger = [
-        replicas.ints(name) > (nodes.ints(name).max(initial=0) or np.inf) for name in ("cpu_milli", "memory_b")
-    ]
-    return np.asarray(np.logical_or.reduce(is_larger) & replicas.is_in("state", [states.NEVER_STARTED]))
 
 
 def _lifetimes_s(replay: RunTables) -> Floats:

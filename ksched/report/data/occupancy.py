@@ -8,6 +8,7 @@ import numpy as np
 import numpy.typing as npt
 import pandas as pd
 
+from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Bools, Ints
 from ksched.report.data.column_arrays import Arrays, ColumnArrays, columns_of, select_rows
 from ksched.report.data.counting import time_within
@@ -245,3 +246,13 @@ def _ramps(since: Floats, slopes: Floats, times: Floats) -> Floats:
     offset = np.concatenate([[0.0], np.cumsum(slopes * since)])
     started = np.searchsorted(since, times, side="right")
     return np.asarray(rise[started] * times - offset[started])
+
+
+def exceeds_every_node(replay: RunTables) -> Bools:
+    """Mark the replicas that never started, and request more of a resource than any node has."""
+    replicas = columns_of(replay, "replicas")
+    nodes = columns_of(replay, "nodes")
+    is_larger = [
+        replicas.ints(name) > (nodes.ints(name).max(initial=0) or np.inf) for name in ("cpu_milli", "memory_b")
+    ]
+    return np.asarray(np.logical_or.reduce(is_larger) & replicas.is_in("state", [states.NEVER_STARTED]))

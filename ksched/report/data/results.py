@@ -226,6 +226,15 @@ class Run:
         with self._open(table) as file:
             return list(file.schema_arrow.names)
 
+    def batches(self, table: str, columns: Sequence[str]) -> Iterator[pa.RecordBatch]:
+        """Stream those of ``columns`` that a table has; a stored one in bounded memory."""
+        present = [name for name in columns if name in self.column_names(table)]
+        if self._is_replayed(table):
+            yield from self._replayed(table).select(present).to_batches()
+            return
+        with self._open(table) as file:
+            yield from file.iter_batches(columns=present)
+
     def _read(self, table: str, columns: Sequence[str] | None = None) -> pa.Table:
         with self._open(table) as file:
             wanted = columns or _REQUIRED.get(table, [])
@@ -300,6 +309,11 @@ class InMemoryRun(Run):
     def column_names(self, table: str) -> list[str]:
         """List the columns of a table."""
         return list(self._read(table).column_names)
+
+    def batches(self, table: str, columns: Sequence[str]) -> Iterator[pa.RecordBatch]:
+        """Yield those of ``columns`` that the table has."""
+        found = self._read(table)
+        yield from found.select([name for name in columns if name in found.column_names]).to_batches()
 
 
 @dataclass(frozen=True)

@@ -17,6 +17,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common import limits, nouns
+from ksched.common.csv_files import refuse_values_as_header
 from ksched.common.readings import Reading
 from ksched.common.signals import PRICE, Signal
 from ksched.common.warning_record import WarningRecord
@@ -70,6 +71,8 @@ def read_nodes(
     if "realmemory" in rows and "memory" not in columns:
         table.units.setdefault("memory", "mib")
     taken = assign(table.rows, NODE_COLUMNS, table.columns, table.units)
+    if taken.keys().isdisjoint(("cpu", "memory")) and not columns:  # the separator may have been missed too
+        refuse_values_as_header(rows.names.values(), rows.where, "name,cpu,mem_gb")
     if "name" in taken and rows.lines is not None:
         table.rows = table.rows.without_totals(taken["name"].column, ())
     if "count" in taken:

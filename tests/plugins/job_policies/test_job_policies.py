@@ -282,7 +282,7 @@ def test_the_contract_check_finds_impossible_and_random_plans(plugin):
 def test_explain_and_life_name_the_job_policy(tmp_path):
     make_trace(tmp_path, [{}, {}, {"cpu_milli": 2e3}])
     results = tmp_path / "results"
-    trace = {"path": "trace", "replay": {"mode": "timestamp", "unfit_jobs": "wait"}}
+    trace = {"path": "trace", "replay": {"mode": "timestamp", "unfit_jobs": "wait", "decisions": "counted"}}
     ksched.run_experiment(experiment_file(tmp_path, policy={"plugins": ["Fifo"]}, trace=trace), results, jobs=1)
     _, late, never = ksched.open_results(results).table("pods")["pod"]
     assert "Insufficient cpu" in ksched.explain_run(results, never).answer

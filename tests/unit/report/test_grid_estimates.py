@@ -149,7 +149,7 @@ def summary_of(waits, makespans):
 
 def test_a_trade_off_is_not_also_the_largest_gain():
     summary = summary_of(waits=[1.2, 1.2], makespans=[0.8, 1.1])
-    assert "higher makespan on 1 of 2" in summary and "largest gain" not in summary
+    assert "higher makespan on cell 1" in summary and "largest gain" not in summary
 
 
 def test_the_overall_result_decides_whether_a_gain_is_named():

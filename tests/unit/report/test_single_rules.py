@@ -138,9 +138,8 @@ def test_one_value_over_fewer_replicates_needs_its_legend():
     assert OTHER_PODS_LEGEND in legends(invented(values))
 
 
-@pytest.mark.parametrize(("policies", "are_all_named"), [(4, True), (5, False)])
-def test_up_to_four_reasons_for_incomparable_changes_are_named(policies, are_all_named):
-    names = [f"p{number}" for number in range(policies)]
+def test_one_reason_for_incomparable_changes_is_given_once_for_all_its_policies():
+    names = [f"p{number}" for number in range(5)]
     values = {"default": {WAIT: WORSE}} | {name: {WAIT: BASE} for name in names}
     (legend,) = legends(invented(values, work=dict.fromkeys(names, Work(0.5, 0.5))))
-    assert ("comparison.csv" not in legend) == are_all_named
+    assert legend.count("less work") == 1 and all(name in legend for name in names)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pyarrow as pa
 import pytest
 
 from ksched.report.analysis.judge import less_work
@@ -19,6 +20,7 @@ NEVER = {"t_scheduled_us": None, "node": None, "outcome": "unschedulable"}
 KILLED = {"t_deleted_us": 900, "outcome": "preempted"}
 SMALL, HUGE, RUNNING, SERVICE = {"t_finished_us": 1}, {"t_finished_us": 1000}, {}, {"t_deleted_us": 1000}
 SOON, LATE, VERY_LATE = ({"t_scheduled_us": time} for time in (40, 100, 900))
+NO_SMALL, NO_HUGE, LATE_HUGE = NEVER | {"run_us": 1}, NEVER | {"run_us": 1000}, LATE | {"run_us": 1000}
 WAIT = MetricColumn("pending_mean", "", "")
 
 
@@ -26,10 +28,23 @@ def shortfall(own, other, metric=""):
     return less_work(own, other, all_metrics().get(metric), Tolerance(0))
 
 
+def run_of(pods, end_us, timed):
+    """Build a run. A pod that did not finish is of a service, unless it states its run time as ``run_us``."""
+    rows = [{name: value for name, value in pod.items() if name != "run_us"} for pod in pods]
+    run = small_run(rows, [{"gpu_count": 4}], end_us=end_us, timed=timed)
+    stated_s = {f"w{number}": pod["run_us"] / 1e6 for number, pod in enumerate(pods) if "run_us" in pod}
+    accounts = {name: table.to_pandas() for name, table in run.run._derive_accounts().items()}
+    replicas = accounts["replicas"]
+    replicas["nominal_s"] = replicas["job"].astype(str).map(stated_s).astype(float).fillna(replicas["nominal_s"])
+    if stated_s:
+        tables = {name: pa.table(frame) for name, frame in accounts.items()}
+        run.run.tables.update(tables)
+        run.run.counts.update({name: len(table) for name, table in tables.items()})
+    return run
+
+
 def behind(a, b, *, timed=True, ends=(1000, 1000)) -> str:
-    runs = (
-        small_run(pods, [{"gpu_count": 4}], end_us=end, timed=timed) for pods, end in zip((a, b), ends, strict=True)
-    )
+    runs = (run_of(pods, end, timed) for pods, end in zip((a, b), ends, strict=True))
     work = dict(zip("ab", map(work_of, runs), strict=True))
     return "".join(one for one, other in ("ab", "ba") if shortfall(work[one], work[other]))
 
@@ -38,9 +53,9 @@ TIMED = {
     "all complete, at other times": ([SMALL, HUGE], [LATE | {"t_finished_us": 150}, HUGE], ""),
     "different traces, all complete": ([SMALL], [SMALL, HUGE], ""),
     "no jobs": ([], [], ""),
-    "a huge job refused for a small one": ([NEVER, SMALL, HUGE], [HUGE, NEVER, HUGE], "a"),
+    "a huge job refused for a small one": ([NO_HUGE, SMALL], [HUGE, NO_SMALL], "a"),
     "one of many small jobs refused": ([NEVER, *[HUGE] * 200], [SMALL, *[HUGE] * 200], "a"),
-    "a huge job against two small ones": ([NEVER, SMALL, SMALL, HUGE], [HUGE, NEVER, NEVER, HUGE], "ab"),
+    "a huge job against two small ones": ([NO_HUGE, SMALL, SMALL], [HUGE, NO_SMALL, NO_SMALL], "ab"),
     "a service never starts": ([NEVER], [RUNNING], "a"),
     "a service is killed": ([KILLED], [SERVICE], "a"),
     "its replacement never starts": ([KILLED, NEVER | {"workload": "w0", "t_create_us": 900}], [RUNNING], "a"),
@@ -48,8 +63,8 @@ TIMED = {
     "a service misses a tenth of its life": ([SERVICE | LATE, HUGE], [SERVICE, HUGE], "a"),
     "a service starts just before the horizon": ([VERY_LATE, HUGE], [RUNNING, HUGE], "a"),
     "a service misses most of its life": ([SERVICE | VERY_LATE], [SERVICE], "a"),
-    "work is left at the horizon": ([LATE], [HUGE], "a"),
-    "one of many jobs just misses the horizon": ([LATE, *[HUGE] * 200], [HUGE] * 201, ""),
+    "work is left at the horizon": ([LATE_HUGE], [HUGE], "a"),
+    "one of many jobs just misses the horizon": ([LATE_HUGE, *[HUGE] * 200], [HUGE] * 201, ""),
     "one of many is killed before the horizon": ([LATE, KILLED, *[HUGE] * 300], [HUGE] * 302, "a"),
 }
 

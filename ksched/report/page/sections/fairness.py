@@ -22,7 +22,7 @@ _OPPOSITES = (("GPU", "CPU"), ("small", "large"), ("short", "long"))
 
 def classes_section(comparison: Comparison, workload: str) -> Section:
     """Compare waiting times by job class. A class whose counterpart is empty has all jobs, and is left out."""
-    heads = {}
+    heads: dict[str, str] = {}
     for pair in _OPPOSITES:
         if all(comparison.mean(comparison.baseline, workload, WAITING, name) >= 0 for name in pair):
             heads |= {name: f"{name} jobs" for name in pair}
