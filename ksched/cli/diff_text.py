@@ -53,7 +53,8 @@ def _print_decision(console: Console, decision: DecisionDiff) -> None:
         same = sides[0] == sides[1]
         for side, free in zip("ab", sides, strict=True):
             if side == "a" or not same:
-                console.print(Text(f"  free on {node}{'' if same else f' in {side}'}: {_amounts(free)}", style="dim"))
+                where = "" if same else f" in run {side}"
+                console.print(Text(f"  free on {node}{where}: {_amounts(free)}", style="dim"))
     if not decision.rows:
         return
     of_a = {row.node: row.policy for row in decision.rows}
@@ -64,6 +65,13 @@ def _print_decision(console: Console, decision: DecisionDiff) -> None:
     else:
         _print_scores(console, "a", of_a, {chosen_a})
         _print_scores(console, "b", of_b, {chosen_b})
+    if _is_tie(of_a, chosen_a, chosen_b) and _is_tie(of_b, chosen_b, chosen_a):
+        console.print(f"  This is a tie: each policy gives {chosen_a} and {chosen_b} the same total.", markup=False)
+
+
+def _is_tie(by_node: Mapping[str, Judgement], chosen: str | None, other: str | None) -> bool:
+    totals = [judgement.total for node, judgement in by_node.items() if node in (chosen, other)]
+    return len(totals) == 2 and totals[0] is not None and totals[0] == totals[1]
 
 
 def _amounts(free: dict[str, int]) -> str:

@@ -240,13 +240,16 @@ def time_series(comparison: Comparison, workload: str) -> pd.DataFrame:
 
 
 def _calls(calls: pd.DataFrame, edges: Floats) -> tuple[Floats, ...]:
-    times = calls["t_us"].to_numpy(dtype="float64") / 1e6
+    times = calls["t_us"].to_numpy(dtype="float64")
+    # A row sums a window that begins at its time, and may be longer than a bin.
+    begins = np.unique(times)
+    windows = np.union1d(begins, begins + np.diff(begins).min(initial=1e6 * edges[-1]))
     requests = calls["requests"].to_numpy(dtype="float64")
     lost = calls["reached"].isna().to_numpy()
 
     def within(amounts: Floats) -> Floats:
-        total: Floats = np.histogram(times, edges, weights=amounts)[0]
-        return total
+        totals = np.append(0, np.histogram(times, windows, weights=amounts)[0].cumsum())
+        return np.asarray(np.diff(np.interp(1e6 * edges, windows, totals)))
 
     latency = within(requests * ~lost * calls["latency_us"].to_numpy(dtype="float64"))
     far = within(calls["bytes"].to_numpy(dtype="float64") * (calls["reached"] == "far").to_numpy(dtype=bool))
@@ -259,7 +262,8 @@ def _calls(calls: pd.DataFrame, edges: Floats) -> tuple[Floats, ...]:
 
 def section(comparison: Comparison, workload: str) -> Section:
     """Compare lost requests, latency and cross-zone traffic."""
-    frame = time_series(comparison, workload) if comparison.timed else pd.DataFrame()
+    frame = time_series(comparison, workload)
+    frame = frame[frame["panel"].isin(frame["panel"][frame["value"] > 0])]  # such as bytes, which calls may lack
     over_run = time_figures(comparison, workload, frame, "traffic", "Requests between workloads")
     return Section(
         "Traffic",
@@ -288,7 +292,7 @@ def _latency_cdf(comparison: Comparison, workload: str) -> list[Figure]:
     x = Quantity("latency", "Latency", "s", 0.001, "ms")
     whole = {"scale": {"domain": [0, 100]}}
     layers = policy_lines(comparison, frame, x, _SHARE, x_options={"scale": {"nice": False}}, y_options=whole)
-    caption = f"Lost requests and the slowest 0.1% are beyond the axis.{band_note(frame)}"
+    caption = f"Share of all requests that got an answer in that time, without the slowest 0.1%.{band_note(frame)}"
     return [Figure("latency_cdf", "CDF of call latency", caption, chart(frame, layers, 230))]
 
 
@@ -321,15 +325,16 @@ def figures(comparison: Comparison, workload: str) -> list[Figure]:
     busiest = frame.groupby("route")["share"].sum().nlargest(_MAX_ROUTES).index
     frame["route"] = frame["route"].where(frame["route"].isin(busiest), "others")
     frame = frame.groupby(["policy", "route", "distance"], sort=False, as_index=False).sum()
+    colours = {name: colour for name, colour in _DISTANCES.items() if frame["distance"].eq(name).any()}
     bars = mark(
         "bar",
         x=_SHARE.channel(),
         y=category("route", [*busiest, "others"]),
-        color=mapped("distance", _DISTANCES, "square"),
+        color=mapped("distance", colours, "square"),
         tooltip=tooltip("policy", "route", "distance", _SHARE),
     )
     spec = chart(frame, [bars], max(48, 20 * frame["route"].nunique()), panels="policy")
-    caption = "Requests between zones or, without several, between services. Colour: where the answering pod ran."
+    caption = "Requests from caller to callee, coloured by where the answering pod ran."
     return [Figure("traffic_flows", "Where the traffic flows", caption, spec)]
 
 

@@ -171,8 +171,9 @@ def workload_profile(run: RunTables) -> WorkloadProfile:
             end, span = run.interval_us[1] / 1e6, run.duration_us / 1e6
             submitted = np.maximum(submitted, run.interval_us[0] / 1e6)  # a service may be running already
         nominal = replicas.floats("nominal_s")
-        is_batch = planned_end_us(run) is not None and not np.isnan(nominal).all()
-        if span and not is_batch:
+        arrives_at_once = planned_end_us(run) is not None
+        is_batch = arrives_at_once and not np.isnan(nominal).all()
+        if span and not arrives_at_once:
             lifetime = np.fmin(replicas.seconds("t_end_us"), end) - submitted
             weights = np.where(np.isnan(nominal), lifetime, nominal) / span
         immediate = float(((replicas["wait_s"] == 0) & replicas.is_known("t_start_us")).mean())

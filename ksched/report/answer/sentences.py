@@ -554,7 +554,7 @@ def _own_interval(result: Difference) -> str:
     if evidence.detectable is None:
         return text
     decrease, increase = (_change(result, change) for change in evidence.detectable)
-    return f"{text}; this trace detects only changes beyond {decrease} or {increase}"
+    return f"{text}; this trace is too short to show a change between {decrease} and {increase}"
 
 
 def _replicates(result: Difference, replicate_name: str) -> str:
@@ -878,8 +878,8 @@ def _counted_costs(answer: Answer, costs: Sequence[Difference]) -> str:
     text = listed(texts)
     if all(len(workloads) == total for _, workloads in named):
         return text
-    # The tables also show the differences that are small, or may be chance.
-    return f"{text}, counting only clear differences"
+    # The tables also show the differences that are small.
+    return f"{text}, not counting small changes"
 
 
 def _outcomes(answer: Answer, differences: Sequence[Difference]) -> str:
@@ -1080,7 +1080,7 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
             f"{assumptions.late_share:.0%} of the run falls after the last arrival", "`cost_provisioned` omits that"
         )
     if assumptions.traffic_units:
-        yield f"Traffic means {' or '.join(assumptions.traffic_units)}."
+        yield f"Traffic is counted in {' or '.join(assumptions.traffic_units)}."
     if assumptions.routing:
         condition = "Depending on the Service, " if len(assumptions.routing) > 1 else ""
         yield f"{condition}kube-proxy sends requests to {'; or to '.join(assumptions.routing)} (`traffic.service`)."

@@ -259,7 +259,7 @@ def import_notes(comparison: Comparison) -> list[str]:
     for name, record in import_records(comparison.results.plan):
         if record.rank is Rank.NOTE and record.kind != "named-workload":
             paragraphs.setdefault(name, []).append(f"{capitalised(record.text)}.")
-    return [f"Trace {name}, before any edit. {' '.join(notes)}" for name, notes in paragraphs.items()]
+    return [f"How the trace {name} was read: {' '.join(notes)}" for name, notes in paragraphs.items()]
 
 
 def of_runs(comparison: Comparison, select: Selection = list) -> list[WarningRecord]:
@@ -444,15 +444,11 @@ def untested_by_periods(metrics: Iterable[Metric], kind: str) -> str:
 
 
 def tested_text(comparison: Comparison) -> str:
-    """State which metrics were tested together, and whether the experiment file or ksched chose them."""
+    """State which metrics were tested together."""
     names = [comparison.metrics[metric].noun(part) for metric, part in comparison.primary]
     if not names:
         return "No primary metric has a value, so no difference was tested."
-    chosen = "from the experiment file" if comparison.declared else "the default set"
-    text = (
-        f"Holm correction covers the primary metrics ({chosen}): {listed(names)}. All others are exploratory. "
-        "A metric that restates another, or ties too often to be significant, adds no test."
-    )
+    text = f"Holm correction covers the primary metrics: {listed(names)}. All others are exploratory."
     if comparison.frame["p_variants"].notna().any():
         text += " A verdict must also pass the correction for the number of variants."
     return text
@@ -466,8 +462,8 @@ def describe_seed_variation(comparison: Comparison) -> str:
     labels.pop("the trace itself", None)
     if comparison.is_resampled:
         return (
-            "Intervals cover the luck of one recording: its draws give the standard error, which more "
-            "draws do not lower. They do not cover periods with other users or another load."
+            "Intervals show how much another recording of this workload might differ, so they can be wider than the "
+            "draws. Only a longer trace narrows them. They do not cover periods with other users or another load."
         )
     if comparison.replicate_name == TABLE:
         return f"Intervals cover variation between the job tables ({'; '.join(labels)}), each replayed once."

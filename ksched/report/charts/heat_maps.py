@@ -179,9 +179,13 @@ def matrix(comparison: Comparison) -> list[Figure]:
     spec["width"] = max(200, min(860, 130 * policies))
     # In a narrower plot, the cells' texts would overlap.
     spec["usermeta"] = {"characters": policies * (max(map(len, frame["text"])) + 1)}
-    note = f"{name}; a star marks a significant one."
+    note = f"{name}."
+    if any(cell.is_significant for cell in cells):
+        note += " A star marks a significant one."
     if better != "none":
-        note += " Green is better and orange worse, with no colour where the favoured side did less work."
+        note += " Green is better, and orange worse."
+    if not rows["comparable"].all():
+        note += " A change that is no win has no colour."
     return [Figure("matrix", f"{column.title} by policy and workload", "", with_note(spec, note))]
 
 

@@ -113,8 +113,7 @@ def _guardrails(
     if data["setting"].nunique() == 2:  # keep each metric in one row
         spec["columns"] = 2
         spec["spec"]["width"] = 400
-    caption = f"Drawn like the primary metric against {axis}. Each panel has its own scale."
-    return [Figure(GUARDRAILS, f"Other metrics against {axis}", caption, spec)]
+    return [Figure(GUARDRAILS, f"Other metrics against {axis}", "Each panel has its own scale.", spec)]
 
 
 def _has_visible_gap(points: pd.DataFrame) -> bool:

@@ -25,11 +25,7 @@ def _of_jobs(name: str) -> Function:
 
 
 MEAN_JCT = Bound("the mean run time", _of_jobs("job_completion_mean"))
-MAKESPAN = Bound(
-    "the latest end without waiting, as on a critical path, or the time that the work needs on all nodes, which for a "
-    "batch on nodes that differ in speed is the optimum of a linear programme",
-    _of_jobs("makespan"),
-)
+MAKESPAN = Bound("the last end if no job waited, or the time that all nodes need for the work", _of_jobs("makespan"))
 NODES_USED = Bound("the largest nodes that hold the work", _of_jobs("nodes_used"))
 
 

@@ -274,7 +274,7 @@ def _of_fairness(statistic: str) -> Metric:
     return Metric(
         f"finish_time_fairness_{statistic}", f"Finish-time fairness, {title}", unit, "lower", function,
         common="t_finished_us", whole_jobs=True, needs=(TIMED,),
-        term="jobs with finish-time fairness above 1" if statistic == "unfair" else "",
+        term="jobs slower than with an equal share" if statistic == "unfair" else "",
         meaning=f"{word} of the finish-time fairness of finished jobs: completion time over run time times contention, "
         "which is demand over capacity while the job was there, at least 1. Above 1 an equal share of the cluster "
         "would have served the job better.",

@@ -248,7 +248,9 @@ def _moved(comparison: Comparison, policy: str) -> str:
     if common == 0:
         return ""
     share = 100 * moved / common
-    return f"{scale('%', share).plain(share)}% of pods on another node" if moved else "all common pods on the same node"
+    if not moved:
+        return f"places pods as {comparison.baseline} does"
+    return f"places {scale('%', share).plain(share)}% of the pods on another node than {comparison.baseline}"
 
 
 def _matrices(comparison: Comparison, others: Sequence[MetricColumn]) -> list[Matrix]:

@@ -15,6 +15,7 @@ from ksched.report.analysis.comparison import Comparison, has_reason
 from ksched.report.analysis.diagnosis import WorkloadProfile, is_synthetic, seed_variation
 from ksched.report.analysis.reasons import Reason
 from ksched.report.answer.assumptions import energy_period
+from ksched.report.answer.differences import VERDICTS
 from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import energy_period_sentence
 from ksched.report.metrics.registry import RESOURCE_NAMES
@@ -186,7 +187,8 @@ def notation(comparison: Comparison, columns: Sequence[MetricColumn], *, has_int
     if comparison.frame["p_typical"].isna().all():
         return text
     if not has_intervals:
-        return f"{text} *: significant; only primary metrics are tested."
+        star = " A star marks a significant change." if comparison.frame["verdict"].isin(VERDICTS).any() else ""
+        return f"{text} Only primary metrics are tested.{star}"
     if not comparison.is_resampled:
         text += f" The typical change is that in one {comparison.replicate_name}."
     return f"{text} Brackets are 95% confidence intervals."

@@ -31,4 +31,4 @@ def _method(ranking: Ranking) -> str:
     if ranking.replicate:
         places.append(ranking.replicate)
     scope = f"only on {', '.join(places)}" if places else "on the whole workload"
-    return f"Each was replayed {scope}. The first that may win joins the comparison, if it is not there already."
+    return f"Each was replayed {scope}. The best one that keeps the limits is in the comparison."

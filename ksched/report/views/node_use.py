@@ -303,7 +303,9 @@ def gantt(comparison: Comparison, workload: str) -> Gantt | None:
     if not any(map(len, bars.values())):
         return None
     replicate = replicate_title(comparison, workload, runs[shown[0]])
-    caption = f"One bar per pod, coloured by job ({replicate}); a red end marks an interruption."
+    caption = f"One bar per pod, coloured by job ({replicate})."
+    if any(comparison.mean(policy, workload, "lost_pods") > 0 for policy in shown):
+        caption += " A red end marks an interruption."
     if len(shown) < len(runs):
         caption += f" Limited to {len(shown)} of {len(runs)} policies."
     if any(len(frame) > limit for frame in bars.values()):

@@ -157,7 +157,7 @@ def gaps(trace: Trace) -> Iterator[Finding]:
         return
     span = int(submit[-1] - submit[0])
     steps = np.diff(submit)
-    long = np.flatnonzero((steps > GAP_SHARE * span) & (steps > 100 * np.median(steps)))
+    long = np.flatnonzero((steps > GAP_SHARE * span) & (steps > 100 * np.median(steps[steps > 0])))
     if len(long):
         after = int(long[-1]) + 1
         days = steps[long].sum() / 86_400e6

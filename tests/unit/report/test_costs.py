@@ -7,6 +7,7 @@ import re
 from pathlib import Path
 
 import numpy as np
+import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
@@ -17,7 +18,7 @@ from ksched.features.traffic import report as traffic
 from ksched.report import Comparison, charts, compare, comparison_table, open_results
 from ksched.report.charts.curves import collect_marks
 from ksched.report.page import html
-from ksched.report.page.sections import all_sections, costs
+from ksched.report.page.sections import all_sections
 
 from .fabricated import Effect, Plan, fabricate
 
@@ -104,9 +105,7 @@ def test_start_up_time_is_the_sum_of_its_phases(found: Comparison) -> None:
 
 @pytest.mark.slow
 def test_a_sentence_says_when_pods_start_and_why(found: Comparison) -> None:
-    (lost,) = costs.interruptions_section(found, "demo").sentences
     first, second = control_plane.section(found, "demo").sentences
-    assert "2 under default" in lost and "4 under packing" in lost
     assert first.startswith("Under default a pod runs ")
     assert second.startswith("Under packing a pod runs 22.4 s after its submission: 16.4 s of it is pulling images")
 
@@ -203,3 +202,10 @@ def test_pods_may_start_in_no_time(tmp_path: Path, seconds: int, said: str) -> N
     assert second.endswith(said)
     drawn = [figure.name for figure in control_plane.section(comparison, "demo").figures]
     assert ("startup" in drawn) == bool(seconds)
+
+
+def test_a_window_of_requests_fills_all_of_its_bins() -> None:
+    calls = pd.DataFrame({"t_us": [0, 60e6], "requests": 60, "reached": "far", "latency_us": [1000, 3000]})
+    _, latency_ms, far_mib_s = traffic._calls(calls.assign(bytes=60 * 2**20), np.linspace(0, 120, 9))
+    assert latency_ms.tolist() == pytest.approx([1] * 4 + [3] * 4)
+    assert far_mib_s.tolist() == pytest.approx([1] * 8)

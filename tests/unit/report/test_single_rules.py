@@ -120,7 +120,7 @@ def test_only_a_stream_of_arrivals_has_an_offered_load(span_s, is_batch, term):
 
 
 @pytest.mark.parametrize("on_both", [False, True])
-def test_regressions_that_miss_a_workload_are_said_to_be_the_clear_ones(on_both):
+def test_regressions_that_miss_a_workload_are_said_to_omit_small_changes(on_both):
     metrics = [WAIT, "makespan"]
     values = {"default": dict.fromkeys(metrics, BASE), "mine": dict.fromkeys(metrics, WORSE)}
     comparison = invented({"a": values, "b": values})
@@ -130,7 +130,7 @@ def test_regressions_that_miss_a_workload_are_said_to_be_the_clear_ones(on_both)
         from_baseline(comparison, "mine", name, SimpleNamespace(metric=metric, part=column.part))
         for name, metric in cells
     ]
-    assert ("only clear differences" in _counted_costs(comparison.answer, costs)) != on_both
+    assert ("not counting small changes" in _counted_costs(comparison.answer, costs)) != on_both
 
 
 def test_one_value_over_fewer_replicates_needs_its_legend():

@@ -214,7 +214,7 @@ def test_causes_and_bounds_of_three_jobs():
     parts = comparison.causes("sjf", workload).query("metric == 'job_wait_mean'").set_index("group")["part_s"]
     expected = {"jobs of user ann": 10 / 3, "jobs of user bob": -1000 / 3, "jobs that run 10 to 60 minutes": 10 / 3}
     assert parts[list(expected)].to_dict() == pytest.approx(expected)
-    assert "33% of all, make 101% of the gain" in cause(comparison, workload)
+    assert "33% of all, make 100% of the gain" in cause(comparison, workload)
     assert "10 to 60 minutes (33%) lose 10.0 s" in cause(comparison, workload)
     assert bounds_of(comparison, workload) == {
         "job_completion_mean": 370,

@@ -6,8 +6,10 @@ from typing import Any
 
 import pytest
 
+from ksched.traces import from_jobs
 from ksched.traces.check import Finding, check
 from ksched.traces.check.demand import unfit_shapes
+from ksched.traces.check.rows import gaps
 from tests.unit.messages import Mentions
 
 from .factories import GIB, S, trace
@@ -266,3 +268,8 @@ def test_a_higher_load_is_advised_only_if_arrivals_can_come_faster(second_s, is_
 def test_the_pods_that_fit_no_node_are_counted() -> None:
     made = trace([{"cpu_milli": 4000.0}], [{"cpu_milli": milli} for milli in (1000.0, 9000.0, 9000.0, 12000.0)])
     assert sum(pods for _, pods in unfit_shapes(made)) == 3
+
+
+def test_the_pauses_between_groups_of_replicas_are_no_gaps():
+    jobs = [{"job": f"j{number}", "submit": 5 * number, "pods": 3, "cpu": 1, "run": 60} for number in range(10)]
+    assert not list(gaps(from_jobs(jobs, [{"name": "a", "cpu": 64}])))

@@ -12,8 +12,6 @@ from ksched.report.charts.intensity import power_over_time
 from ksched.report.data.occupancy import has_served_usage
 from ksched.report.data.power import energy_options
 from ksched.report.metrics.energy import ENERGY
-from ksched.report.metrics.registry import RESOURCE_NAMES
-from ksched.report.page.numbers import listed, scale
 from ksched.report.page.tables import Cell, Matrix, Section, metric_table
 
 _MAX_HARMS = 10
@@ -22,19 +20,7 @@ _MAX_HARMS = 10
 def interruptions_section(comparison: Comparison, workload: str) -> Section:
     """Compare interruptions, whatever their cause."""
     tables = metric_table(comparison, workload, ("lost_pods", "wasted_work"))
-    return Section("Interruptions", _sentences(comparison, workload), tables)
-
-
-def _sentences(comparison: Comparison, workload: str) -> list[str]:
-    texts = []
-    for policy in comparison.policies:
-        pods = comparison.mean(policy, workload, "lost_pods")
-        hours = {part: comparison.mean(policy, workload, "wasted_work", part) for part in ("cpu", "gpu")}
-        if pods > 0:
-            work = [f"{value:,.1f} {RESOURCE_NAMES[part]}-hours" for part, value in hours.items() if value > 0]
-            wasted = f" ({listed(work)} wasted)" if work else ""
-            texts.append(f"{scale('pods', pods).plain(pods)} under {policy}{wasted}")
-    return [f"Interrupted pods per run: {listed(texts)}."] if texts else []
+    return Section("Interruptions", tables=tables)
 
 
 def energy_section(comparison: Comparison, workload: str) -> Section | None:

@@ -115,7 +115,7 @@ def _groups_cause(comparison: Comparison, workload: str, policy: str, metric: st
         text += f" (one of them alone by {_time(largest)})" if is_one_job else ""
         text += "." if math.isclose(part, total) else f", and the other jobs {_effect(total - part, 'it')}."
     else:
-        text = f"{capitalised(group)} make {_percent(most['share'])} of the {subject}"
+        text = f"{capitalised(group)} make {_percent(min(most['share'], 1))} of the {subject}"
         text += f"; one of them alone makes {_percent(largest / total)}." if is_one_job else "."
     kinds = parts[parts["by"] != "period"]
     least = kinds.iloc[int(kinds["share"].to_numpy().argmin())]
@@ -219,7 +219,9 @@ def bounds_section(comparison: Comparison, workload: str) -> Section | None:
         rows.append((policy, cells))
     declared = {column: comparison.metrics[column.metric].bound for column in bounds}
     note = "; ".join(f"{column_name(comparison, column)}: {one.meaning}" for column, one in declared.items() if one)
-    note = f"Closes: the share of the baseline's distance to the bound that a policy saves. {capitalised(note)}."
+    note = f"No policy can beat the bound. {capitalised(note)}."
+    if any(cell.small for _, cells in rows for cell in cells):
+        note += " Closes: the share of the baseline's distance to the bound that a policy saves."
     table = Matrix("", [column.title for column in bounds], rows, "policy", note)
     data = pd.DataFrame(records, columns=["policy", "metric", "value", "bound", "gap_closed"])
     return Section("Lower bounds", tables=[table], data={"bounds": data})

@@ -28,7 +28,10 @@ def classes_section(comparison: Comparison, workload: str) -> Section:
             heads |= {name: f"{name} jobs" for name in pair}
     if not heads:
         return Section("Results by job class")
-    limits = f"Small: {CLASSES['small'].removesuffix(', over all pods of the job')}. Short: {CLASSES['short']}."
+    defined = (name for name in ("small", "short") if name in heads)
+    limits = " ".join(
+        f"{name.title()}: {CLASSES[name].removesuffix(', over all pods of the job')}." for name in defined
+    )
     slowdown = comparison.metrics[SLOWDOWN].heading() if SLOWDOWN in comparison.metrics else ""
     return Section(
         "Results by job class",

@@ -26,7 +26,7 @@ def plugins_section(comparison: Comparison, workload: str) -> Section | None:
         if rows:
             tables.append(Matrix("", ["decisions", *headings.values()], rows, policy))
     meaning = (
-        "Shares of a sample of decisions. A score decided if a losing node could have won without it, and was "
-        "outvoted if it preferred another node."
+        "Shares of a sample of decisions. Decided: without this score, another node could have won. "
+        "Outvoted: it preferred a node that lost."
     )
     return Section("What each plugin did", [meaning], tables, data={"plugin_shares": shares})
