@@ -220,7 +220,7 @@ def test_an_objective_enforces_a_limit():
         assert "the limit on nodes in use (2 against 1; limit: 1)" in objective(Smallest).error
     with pytest.raises(InputError, match="preferences_met needs pods with a preferred"):
         ksched.Objective(JOBS, limits={"preferences_met": 90}, **keys)
-    with pytest.raises(InputError, match="expected a number or 'baseline'"):
+    with pytest.raises(InputError, match="expected a number in the metric's unit, or `baseline`"):
         ksched.Objective(JOBS, limits={"nodes_in_use_mean": "few"}, **keys)
 
 
