@@ -96,7 +96,7 @@ def _ask_experiment(request: StudyRequest, facts: Facts) -> Asked:
     asked = _ask_workload(request, facts)
     if request.metrics.names or not metrics_of_features(request.workload):
         return asked
-    return asked._replace(reason="the study's options are about it", is_unexpected=False)
+    return asked._replace(reason="the inputs describe what it measures", is_unexpected=False)
 
 
 def _ask_workload(request: StudyRequest, facts: Facts) -> Asked:
