@@ -334,8 +334,12 @@ class CapacityModel:
         elif placement.rows and self.table.n:
             rows = np.array(placement.rows)
             np.add.at(free[:resources].T, rows, self.requests[placement.shapes] * (sign * (rows >= 0))[:, None])
-        for node, shape, devices in zip(*placement, placement.devices if len(free) > resources else (), strict=False):
-            for device in devices if node >= 0 else ():
+        if len(free) <= resources:  # it has no rows for devices
+            return
+        for node, shape, devices in zip(*placement, placement.devices, strict=False):
+            if node < 0:
+                continue
+            for device in devices:
                 free[resources + device, node] += sign * self.gpus.item(shape, 0)
 
     def eligible(self, shape: int) -> BoolArray:

@@ -228,7 +228,8 @@ class Run:
 
     def batches(self, table: str, columns: Sequence[str]) -> Iterator[pa.RecordBatch]:
         """Stream those of ``columns`` that a table has; a stored one in bounded memory."""
-        present = [name for name in columns if name in self.column_names(table)]
+        names = self.column_names(table)
+        present = [name for name in columns if name in names]
         if self._is_replayed(table):
             yield from self._replayed(table).select(present).to_batches()
             return
@@ -834,7 +835,8 @@ def _rows_by_cell(
         table = _with_own_columns(cells[0], name, columns, axes)
         times = None
         if cells[0].is_window_of_replay:
-            keys = [key for key in ("t_us", "job", "workload") if key in cells[0].column_names(name)]
+            stored = cells[0].column_names(name)
+            keys = [key for key in ("t_us", "job", "workload") if key in stored]
             times = counting.row_times(RunTables(cells[0]), cells[0].arrow(name, keys)) if keys else None
         for run in cells:
             yield run, to_pandas(table if times is None else table.filter(pa.array(RunTables(run).is_measured(times))))
