@@ -13,7 +13,8 @@ from ksched.common.terminal import Console, indented, plain_table
 from ksched.objects.resources import CPU, MEMORY, shown
 
 if TYPE_CHECKING:
-    from ksched.experiments.inspection.diff import DecisionDiff, Judgement, RunDiff
+    from ksched.experiments.inspection.divergence import is_tie
+from ksched.experiments.inspection.diff import DecisionDiff, Judgement, RunDiff
 
 _TITLE = "bold"
 _UNITS = {"cpu_milli": CPU, "memory_b": MEMORY}
@@ -65,13 +66,8 @@ def _print_decision(console: Console, decision: DecisionDiff) -> None:
     else:
         _print_scores(console, "a", of_a, {chosen_a})
         _print_scores(console, "b", of_b, {chosen_b})
-    if _is_tie(of_a, chosen_a, chosen_b) and _is_tie(of_b, chosen_b, chosen_a):
+    if is_tie(decision.rows, (chosen_a, chosen_b)):
         console.print(f"  This is a tie: each policy gives {chosen_a} and {chosen_b} the same total.", markup=False)
-
-
-def _is_tie(by_node: Mapping[str, Judgement], chosen: str | None, other: str | None) -> bool:
-    totals = [judgement.total for node, judgement in by_node.items() if node in (chosen, other)]
-    return len(totals) == 2 and totals[0] is not None and totals[0] == totals[1]
 
 
 def _amounts(free: dict[str, int]) -> str:

@@ -9,8 +9,8 @@ A feature's package has:
 - ``feature.py`` with ``FEATURE``, a subclass of :class:`ksched.runs.feature.Feature`;
 - ``tables.yaml``, which describes those tables under ``recorded`` and the section's data under ``report``, in the
   format of ``ksched/report/data/tables.yaml``;
-- ``report.py``, if it adds to reports. Runs never import it. It has ``METRICS``, ``GUARDRAILS`` (its rows of the
-  summary table) and ``section(comparison, workload)`` (see :mod:`ksched.report.page.sections`). It may also have
+- ``report.py``, if it adds to reports. Runs never import it. It has ``METRICS`` and ``GUARDRAILS`` (its rows of
+  the summary table). It may also have ``section(comparison, workload)`` (see :mod:`ksched.report.page.sections`),
   ``time_marks(comparison, workload)`` (intervals to mark on time axes) and ``explanation(comparison)`` (sentences
   below the table).
   ``figures(comparison, workload)`` draws what may explain an answer, and

@@ -41,7 +41,7 @@ Runs with ``decisions: none`` are simulated again up to their first different bi
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
 from dataclasses import asdict, dataclass, replace
 from functools import cache, partial
@@ -101,12 +101,17 @@ class Divergence:
     @property
     def is_tie(self) -> bool:
         """Whether each policy gives the two chosen nodes the same total."""
-        chosen = [row for row in self.rows if row.node in (self.node, self.baseline_node)]
-        if len(chosen) < 2:
-            return False
-        # Each node was chosen by one policy, so equal totals are not those of rejected nodes.
-        first, second = chosen
-        return first.policy.total == second.policy.total and first.baseline.total == second.baseline.total
+        return is_tie(self.rows, (self.node, self.baseline_node))
+
+
+def is_tie(rows: Iterable[Row], nodes: Collection[str | None]) -> bool:
+    """Return whether each of two policies gives the two ``nodes`` that they chose the same total."""
+    chosen = [row for row in rows if row.node in nodes]
+    if len(chosen) < 2:
+        return False
+    # Each node was chosen by one policy, so equal totals are not those of rejected nodes.
+    first, second = chosen
+    return first.policy.total == second.policy.total and first.baseline.total == second.baseline.total
 
 
 @dataclass(frozen=True)

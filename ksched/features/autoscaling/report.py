@@ -17,7 +17,6 @@ from ksched.report.data.occupancy import measured_us
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.needs import NODE_GROUPS
 from ksched.report.metrics.registry import metric
-from ksched.report.page.tables import Section, metric_table
 from ksched.units import US_PER_HOUR
 
 _MAX_WORKLOADS = 3
@@ -151,8 +150,3 @@ def _derived_groups(runs: Mapping[str, Sequence[RunTables]]) -> str:
         else:
             groups.append(f"{name} (at least {least})" if least else name)
     return f"Groups derived from the trace: {first_of(groups, _MAX_NAMES)}."
-
-
-def section(comparison: Comparison, workload: str) -> Section:
-    """Compare the cost of nodes."""
-    return Section("Node cost", tables=metric_table(comparison, workload, ("cost", "cost_per_finished_pod")))

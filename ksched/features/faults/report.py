@@ -12,7 +12,6 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.needs import feature_need
 from ksched.report.metrics.registry import metric
-from ksched.report.page.tables import Section, metric_table
 
 _API_SERVER = "apiserver_restart"
 _ETCD = ("etcd_crash", "etcd_pause", "etcd_partition")
@@ -86,8 +85,3 @@ def marks_of(runs: Sequence[RunTables], replicate_name: str) -> list[tuple[float
             )
         )
     return rows
-
-
-def section(comparison: Comparison, workload: str) -> Section:
-    """Compare the downtime of the control plane."""
-    return Section("Downtime", tables=metric_table(comparison, workload, ("control_plane_down",)))

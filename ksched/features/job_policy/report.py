@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import math
 
-from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.needs import feature_need
 from ksched.report.metrics.registry import metric
-from ksched.report.page.tables import Section, metric_table
 
 _NEED = feature_need("job_policy", "a job policy", "compare a policy that has the hook `plan_jobs`")
 
@@ -38,11 +36,3 @@ def _count(run: RunTables, action: str) -> float:
 
 METRICS = (job_suspensions, job_migrations, job_resizes)
 GUARDRAILS = ()
-
-
-def section(comparison: Comparison, workload: str) -> Section | None:
-    """Tabulate the interventions; return None if there were none."""
-    names = [one.name for one in METRICS]
-    if not any(comparison.mean(policy, workload, name) > 0 for policy in comparison.policies for name in names):
-        return None
-    return Section("Suspensions, migrations and resizes", tables=metric_table(comparison, workload, names))

@@ -53,11 +53,11 @@ class Divergence:
         """Sentences that name the pod and its nodes."""
         first = self.first
         if not self.diverges:
-            return f"{self.policy} never diverges from {self.baseline} (seed {first['seed']})."
+            return f"{self.policy} never diverges from {self.baseline}."
         both = f"{self._placement(first)} and {_target(first['baseline_node'])} under {self.baseline}"
         if first["decision"] is None:
-            return f"The schedules of seed {first['seed']} first differ at {_time(first)}: {both}. {first['note']}"
-        moment = f"Decision {first['decision']:,} of seed {first['seed']}, at {_time(first)}"
+            return f"The schedules first differ at {_time(first)}: {both}. {first['note']}"
+        moment = f"Decision {first['decision']:,}, at {_time(first)}"
         if not first["nodes"]:  # the two decisions cannot be compared node by node, and the note says why
             return f"{moment}: {self._placement(first)}; {first['note']}."
         if len(self._tied_under(first)) < 2:

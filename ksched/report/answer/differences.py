@@ -160,18 +160,9 @@ def _evidence(comparison: Comparison, row: Row, estimate: Estimate) -> Evidence:
         is_resampled=is_resampled(row),
         p_holm=row["p_holm"],
         tests=tests,
-        detectable=_detectable(estimate, tests) if row["p_holm"] >= SIGNIFICANT else None,
         p_variants=estimate.p_variants,
         variants=estimate.variants,
     )
-
-
-def _detectable(estimate: Estimate, tests: int) -> tuple[Change, Change] | None:
-    if not isinstance(estimate.typical, trace_bootstrap.TraceChange):
-        return None
-    decrease, increase = estimate.typical.smallest_significant(SIGNIFICANT / max(tests, estimate.variants))
-    is_relative = estimate.typical.is_relative
-    return Change(decrease, is_relative=is_relative), Change(increase, is_relative=is_relative)
 
 
 def between(comparison: Comparison, policy: str, other: str, workload: str, column: MetricColumn) -> Difference | None:

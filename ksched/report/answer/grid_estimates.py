@@ -181,6 +181,9 @@ def _source(comparison: Comparison, cell: Difference) -> str:
 
 def _is_split(result: GridResult) -> bool:
     """Return whether most cells point the other way than the mean, or half of them do by more than noise."""
+    differences = (result.difference, *result.cells)
+    if all(one.evidence.significance is Significance.OPEN for one in differences):  # chance may decide each direction
+        return False
     opposite = result.opposite
     agreeing = sum(not cell.is_zero for cell in result.cells) - len(opposite)
     # Gains and losses that cancel out leave the mean without a direction, whichever are more.

@@ -64,7 +64,6 @@ class Evidence:
         is_resampled: Whether the replicates are draws from a recorded trace. The interval is then that of the trace's
             own change, and the counts are no evidence.
         p_holm: The p-value after the correction for ``tests`` tests; NaN if the metric was not tested.
-        detectable: The smallest decrease and increase that a resampled trace could have shown, if it showed none.
         p_variants: The p-value after the correction for the number of ``variants``; NaN if it needs none.
     """
 
@@ -78,7 +77,6 @@ class Evidence:
     is_resampled: bool = False
     p_holm: float = math.nan
     tests: int = 0
-    detectable: tuple[Change, Change] | None = None
     p_variants: float = math.nan
     variants: int = 1
 

@@ -550,11 +550,7 @@ def _own_interval(result: Difference) -> str:
     evidence = result.evidence
     if evidence.typical is None:
         return ""
-    text = f"the 95% CI of that change is {_interval(evidence.typical, result.unit)}"
-    if evidence.detectable is None:
-        return text
-    decrease, increase = (_change(result, change) for change in evidence.detectable)
-    return f"{text}; this trace is too short to show a change between {decrease} and {increase}"
+    return f"the 95% CI of that change is {_interval(evidence.typical, result.unit)}"
 
 
 def _replicates(result: Difference, replicate_name: str) -> str:
@@ -895,8 +891,10 @@ def _outcomes(answer: Answer, differences: Sequence[Difference]) -> str:
         else:
             places = listed([f"{answer.workloads[one.workload]} ({_change(one, one.change)})" for one in group])
         caveats = {caveat(one) for one in group}
-        reason = f": {caveats.pop()}" if outcome == "no verdict" and len(caveats) == 1 else ""
-        parts.append(f"{outcome} on {places}{reason}")
+        if outcome == "no verdict" and len(caveats) == 1:
+            parts.append(f"{places}: {caveats.pop()}")
+        else:
+            parts.append(f"{outcome} on {places}")
     return "; ".join(parts)
 
 

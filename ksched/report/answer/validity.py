@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from itertools import chain
 
@@ -27,7 +27,7 @@ from ksched.report.answer.record import Answer
 from ksched.report.data.results import Results, Run
 from ksched.report.data.windows import method_warnings
 from ksched.report.metrics.outcomes import is_since_release
-from ksched.report.metrics.registry import RESOURCE_NAMES, Metric
+from ksched.report.metrics.registry import Metric
 from ksched.report.page.numbers import capitalised, listed, scale
 from ksched.report.statistics.trace_bootstrap import MIN_DRAWS
 
@@ -485,30 +485,6 @@ def horizon(comparison: Comparison) -> str:
         f"Runs end after {span} of simulated time. Waits and JCTs are compared over the pods and jobs that started "
         "or completed under both policies. A policy that did less work is never named the winner."
     )
-
-
-CENSORING = ("created", "unscheduled", "their share of the demand", "unfinished at the end")
-
-
-def censoring_table(comparison: Comparison) -> list[tuple[str, list[str]]]:
-    """Tabulate the censored pods as (policy, cells under CENSORING), averaged over runs."""
-    numbers = comparison.censoring.drop(columns=["workload", "seed"])
-    means = numbers.groupby("policy", sort=False).mean()
-    found = []
-    for policy in (policy for policy in comparison.policies if policy in means.index):
-        mean = dict(zip(map(str, means.columns), means.loc[[policy]].to_numpy(dtype=float)[0].tolist(), strict=True))
-        for name in ("created", "never_scheduled", "unfinished", "still_running"):
-            mean[name] = _per_replay(comparison, comparison.censoring, policy, name)
-        counts = scale("pods", mean["created"], mean["never_scheduled"], mean["unfinished"])
-        cells = [counts.plain(mean["created"]), counts.plain(mean["never_scheduled"]), _shares(mean)]
-        found.append((policy, [*cells, counts.plain(mean["still_running"])]))
-    return found
-
-
-def _shares(mean: Mapping[str, float]) -> str:
-    """Describe the demand of unscheduled pods, since a few of them may be the largest."""
-    shares = {name: mean[f"never_scheduled_{key}"] for key, name in RESOURCE_NAMES.items()}
-    return ", ".join(f"{100 * share:.1f}% {name}" for name, share in shares.items() if not math.isnan(share))
 
 
 def different_pods(comparison: Comparison) -> list[str]:

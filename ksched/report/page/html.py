@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import json
+import math
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from functools import cache, partial
+from functools import cache
 from itertools import chain, pairwise
 from typing import TYPE_CHECKING, Any
 
 from markupsafe import Markup, escape
 
+from ksched.common.nouns import first_of
 from ksched.common.points import points_text
 from ksched.common.readings import Reading, distinct, stored_readings
 from ksched.common.result_directory.layout import kubernetes_of
@@ -21,19 +23,21 @@ from ksched.report.analysis.axes import varied_axes
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.divergence import Divergence
 from ksched.report.answer import validity
-from ksched.report.answer.columns import other_primary_columns
 from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import headline
 from ksched.report.answer.service_sentences import next_steps
 from ksched.report.cache import chart_library
+from ksched.report.charts.curves import collect_marks
 from ksched.report.charts.figure import print_spec
 from ksched.report.charts.names import with_safe_names
 from ksched.report.charts.sweep import GUARDRAILS
 from ksched.report.data.results import Run
 from ksched.report.page.files import MAIN_TABLE, PageFiles, figure_anchor
 from ksched.report.page.first_page import first_figures
+from ksched.report.page.metric_tables import other_metrics_table, tests_table
 from ksched.report.page.numbers import NOTHING, scale
 from ksched.report.page.overview import (
+    MAX_NAMED,
     describe_workload,
     notation,
     policy_descriptions,
@@ -50,14 +54,8 @@ from ksched.report.page.tables import (
     job_counts,
     legends,
     means_table,
-    metric_headers,
-    metric_rows,
-    policy_table,
-    statistics_table,
-    tests_by_workload,
-    whole,
 )
-from ksched.report.views.node_use import gantt
+from ksched.report.views.node_use import first_replicate, gantt, replicate_title
 from ksched.report.views.series import unscheduled_table
 from ksched.report.views.sweep_points import changes_workload
 from ksched.shipped import shipped
@@ -65,8 +63,6 @@ from ksched.shipped import shipped
 if TYPE_CHECKING:
     from jinja2 import Template
 
-MAX_HEADS = 5
-"""Primary metrics that get a table of their own."""
 SPEC_BUDGET = 4_000_000
 """Characters of chart specifications in the page; workloads beyond it are drawn in files only."""
 MAX_CARDS = 12
@@ -95,7 +91,6 @@ def render(
     """
     multiple = len(comparison.workloads) > 1
     main = comparison.answer.columns
-    others = other_primary_columns(comparison)[:MAX_HEADS]
     known = policy_descriptions(comparison)
     sections = sections or {}
     detailed = [workload for workload in comparison.workloads if workload in figures or not multiple]
@@ -119,7 +114,7 @@ def render(
         question=comparison.results.question,
         finding=headline(comparison.answer),
         method=scope(comparison),
-        notation=notation(comparison, [comparison.answer.column] if multiple else main, has_intervals=False),
+        notation=notation(comparison, [comparison.answer.column] if multiple else main),
         explanation=[*explanation(comparison), *chain.from_iterable(map(next_steps, comparison.answer.findings))],
         context=_context(comparison),
         warnings=validity.warnings(comparison),
@@ -130,11 +125,11 @@ def render(
         description=known[comparison.baseline],
         policies=[(p, known[p], _moved(comparison, p)) for p in comparison.policies[1 : MAX_CARDS + 1]],
         unlisted=max(0, len(comparison.policies) - 1 - MAX_CARDS),
-        matrices=_matrices(comparison, others),
+        matrices=_matrices(comparison),
         panel=panel_table(comparison),
-        notes=table_notes(comparison, [*main, *others]),
-        described=[describe_workload(comparison, workload) for workload in comparison.workloads],
-        job_counts=job_counts(comparison),
+        notes=table_notes(comparison, main),
+        described=[_described(comparison, workload) for workload in comparison.workloads],
+        job_counts=_job_counts(comparison),
         legends=legends(comparison),
         picture=picture,
         overview=[one for one in overview if one not in leading],
@@ -143,13 +138,9 @@ def render(
         ],
         details_options=_details_options(comparison, detailed),
         many=multiple,
-        columns=metric_headers(comparison),
-        statistics_table=partial(statistics_table, comparison),
-        tests=tests_by_workload(comparison) if multiple and len(comparison.frame) else [],
-        whole=whole(comparison),
+        tests=tests_table(comparison),
         seeds=validity.describe_seed_variation(comparison),
         horizon=validity.horizon(comparison),
-        censoring=_censoring_table(comparison),
         different_pods=validity.different_pods(comparison),
         failed_metrics=[str(error.message) for error in comparison.failed_metrics.values()],
         unpaired=comparison.unpaired,
@@ -253,16 +244,33 @@ def _moved(comparison: Comparison, policy: str) -> str:
     return f"places {scale('%', share).plain(share)}% of the pods on another node than {comparison.baseline}"
 
 
-def _matrices(comparison: Comparison, others: Sequence[MetricColumn]) -> list[Matrix]:
+def _described(comparison: Comparison, workload: str) -> str:
+    """Describe a workload and its first faults."""
+    faults = []
+    for begin_s, end_s, fault in collect_marks(comparison, workload).itertuples(index=False):
+        end = "" if math.isinf(end_s) else f" for {scale('s', end_s - begin_s).value(end_s - begin_s)}"
+        faults.append(f"{fault} at {scale('s', begin_s).value(begin_s)}{end}")
+    text = describe_workload(comparison, workload)
+    return f"{text} Faults: {first_of(faults, MAX_NAMED)}." if faults else text
+
+
+def _job_counts(comparison: Comparison) -> Matrix | None:
+    """Tabulate the jobs by final state, unless all of them ran, and ended alike under all policies."""
+    table = job_counts(comparison)
+    missing = (
+        comparison.mean(*cell, name) for cell in comparison.cells for name in ("lost_jobs", "never_started_jobs")
+    )
+    is_alike = all(cells == table.rows[0][1] for _, cells in table.rows)
+    return None if is_alike and not any(jobs > 0 for jobs in missing) else table
+
+
+def _matrices(comparison: Comparison) -> list[Matrix]:
     """Build the main table, and then those that are folded away."""
-    if len(comparison.workloads) > 1:
-        # The summary table of a grid would have a row for each workload and metric.
-        main, *rest = dict.fromkeys([comparison.answer.column, *comparison.answer.columns, *others])
-        return [_by_workload(comparison, column) for column in (main, *rest)]
-    tables = [replace(summary_table(comparison), title="Summary table")]
-    if others:
-        tables.append(replace(policy_table(comparison, others, comparison.workloads), title="Other tested metrics"))
-    return tables
+    if len(comparison.workloads) == 1:
+        return [replace(summary_table(comparison), title="Summary table")]
+    # The summary table of a grid would have a row for each workload and metric.
+    columns = dict.fromkeys([comparison.answer.column, *comparison.answer.columns])
+    return [_by_workload(comparison, column) for column in columns]
 
 
 def _by_workload(comparison: Comparison, column: MetricColumn) -> Matrix:
@@ -279,6 +287,7 @@ def _workload(
     on_first_screen: Sequence[tuple[str, charts.Figure]],
 ) -> dict[str, Any]:
     position = comparison.workloads.index(workload)
+    first_run, *_ = first_replicate(comparison.runs[workload]).values()
 
     def remaining(group: Sequence[charts.Figure]) -> list[tuple[str, charts.Figure]]:
         named = [(figure_anchor(comparison, workload, figure), figure) for figure in group]
@@ -289,10 +298,11 @@ def _workload(
         "id": f"workload-{position + 1}",
         "key": workload,
         "name": comparison.answer.workloads[workload],
-        "described": describe_workload(comparison, workload),
+        "described": _described(comparison, workload),
+        "replicate": replicate_title(comparison, workload, first_run),
         "gantt": gantt(comparison, workload),
         "tied": validity.cannot_separate(comparison, workload),
-        "metrics": metric_rows(comparison, workload),
+        "metrics": other_metrics_table(comparison, workload, sections),
         "figures": remaining(figures or ()),
         "sections": [(part, drawn) for part, drawn in parts if drawn or part.sentences or part.tables],
         "undrawn": figures is None,
@@ -305,14 +315,6 @@ def _unscheduled_table(comparison: Comparison, workload: str) -> Matrix:
     means = unscheduled_table(comparison, workload)
     table = means_table("Unscheduled pods by reason", means, "last reason", "pods")
     return replace(table, note="Mean per run.")
-
-
-def _censoring_table(comparison: Comparison) -> Matrix:
-    rows = [(policy, list(map(Cell, values))) for policy, values in validity.censoring_table(comparison)]
-    # The windows of one replay add up. Other replicates are averaged, also where the values are the whole trace's.
-    is_mean = len(comparison.seeds) > 1 and not comparison.continuous.issuperset(comparison.workloads)
-    corner = f"pods, mean per {comparison.replicate_name}" if is_mean else "pods per run"
-    return Matrix("", validity.CENSORING, rows, corner)
 
 
 def _reading_table(reading: Reading) -> Matrix:
@@ -357,14 +359,18 @@ def _explained(divergences: Sequence[Divergence]) -> list[tuple[str, list[Matrix
 
 
 def _score_tables(one: Divergence) -> list[Matrix]:
-    """Tabulate the scores of the relevant nodes, once for the policy and once for the baseline."""
+    """Tabulate the scores of the relevant nodes, once for each policy, by the plugins that tell them apart."""
     tables = []
     for side, judge, chosen in (
         ("policy", one.policy, one.entry["node"]),
         ("baseline", one.baseline, one.entry["baseline_node"]),
     ):
         by_node = {row["node"]: row[side] for row in one.entry["rows"]}
-        plugins = list(dict.fromkeys(plugin for verdict in by_node.values() for plugin in verdict["scores"]))
+        scored = [verdict["scores"] for verdict in by_node.values() if verdict["scores"]]
+        plugins = list(dict.fromkeys(plugin for scores in scored for plugin in scores))
+        plugins = [
+            plugin for plugin in plugins if any(scores.get(plugin) != scored[0].get(plugin) for scores in scored)
+        ]
         rows = [(node, _score_cells(verdict, plugins, node == chosen)) for node, verdict in by_node.items()]
         rows.sort(key=lambda row: row[0])  # so that a decision has one table, whichever policy diverges there
         if rows:
@@ -383,8 +389,8 @@ def _score_cells(verdict: Mapping[str, Any], plugins: Sequence[str], chosen: boo
         if score is None:
             cells.append(Cell(NOTHING))
         else:
-            parts = f"{points_text(score['normalized'])} × {score['weight']}"
-            cells.append(Cell(points_text(score["points"], ","), parts, hint=f"raw score {score['raw']:g}"))
+            parts = f"{points_text(score['normalized'])} × {score['weight']}" if score["weight"] > 1 else ""
+            cells.append(Cell(points_text(score["points"], ","), parts, test={"raw score": f"{score['raw']:g}"}))
     return [*cells, Cell(points_text(verdict["total"], ","), "chosen" if chosen else "", "chosen" if chosen else "")]
 
 
@@ -400,8 +406,8 @@ def _provenance(comparison: Comparison) -> list[tuple[str, str]]:
     kubernetes = sorted({version for run in results.finished if (version := kubernetes_of(run.facts))})
     facts.append(("scheduler model", f"kube-scheduler {' and '.join(kubernetes)}"))
     facts.append(("result schema", str(results.finished[0].facts["schema_version"])))
-    notes = dict.fromkeys(note for run in results.finished for note in run.notes)
-    facts += [("note", note) for note in list(notes)[:20]]
+    first_runs = first_replicate(comparison.runs[comparison.workloads[0]])
+    facts += [(f"first run of {policy}", note) for policy, run in first_runs.items() for note in run.notes]
     if results.stale:
         facts.append(("omitted", f"{results.stale} older runs in this directory that the plan no longer lists"))
     facts.append(("list the runs", "ksched results DIR"))

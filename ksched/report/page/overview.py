@@ -178,20 +178,15 @@ def _percentile_note(comparison: Comparison, columns: Sequence[MetricColumn]) ->
     return [f"Percentiles are the mean of each {comparison.replicate_name}'s percentile."]
 
 
-def notation(comparison: Comparison, columns: Sequence[MetricColumn], *, has_intervals: bool = True) -> str:
-    """Say in one sentence what the numbers after a table's values are."""
+def notation(comparison: Comparison, columns: Sequence[MetricColumn]) -> str:
+    """Say what the numbers after the values of the page's summary table are."""
     if not len(comparison.frame):
         return ""
     has_shares = any(comparison.metrics[column.metric].unit_of(column.part) == "%" for column in columns)
     text = f"Each value is followed by its change from {comparison.baseline}{' (pp: percentage points)' * has_shares}."
-    if comparison.frame["p_typical"].isna().all():
-        return text
-    if not has_intervals:
-        star = " A star marks a significant change." if comparison.frame["verdict"].isin(VERDICTS).any() else ""
-        return f"{text} Only primary metrics are tested.{star}"
-    if not comparison.is_resampled:
-        text += f" The typical change is that in one {comparison.replicate_name}."
-    return f"{text} Brackets are 95% confidence intervals."
+    if comparison.frame["verdict"].isin(VERDICTS).any():
+        text += " A star marks a significant change; only primary metrics are tested."
+    return text
 
 
 def table_notes(comparison: Comparison, columns: Sequence[MetricColumn]) -> list[str]:
@@ -202,8 +197,8 @@ def table_notes(comparison: Comparison, columns: Sequence[MetricColumn]) -> list
             f"Only primary metrics get a verdict (p < {SIGNIFICANT} after correction); intervals are unadjusted."
         )
         if not comparison.is_resampled:
-            notes.append(f"Counts are of better, tied and worse {comparison.replicate_name}s.")
-            notes.append("The typical change leaves out ties, and can differ in sign from the mean's.")
+            typical = f"The typical change is that in one {comparison.replicate_name}"
+            notes.append(f"{typical}. It leaves out ties, and can differ in sign from the change of the means.")
     return [*notes, *metric_notes(comparison, columns)]
 
 

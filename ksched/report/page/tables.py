@@ -6,18 +6,18 @@ import itertools
 import math
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 import pandas as pd
 
-from ksched.common.result_directory.layout import CELL
 from ksched.report.analysis.comparison import Comparison, all_frame_rows
-from ksched.report.answer.columns import columns_of, headline_columns
+from ksched.report.answer.columns import columns_of
 from ksched.report.answer.differences import VERDICTS, from_baseline, is_marked_incomparable, is_of_subset
 from ksched.report.answer.record import Difference, MetricColumn
 from ksched.report.answer.sentences import VERDICT_NAMES, caveat
 from ksched.report.page.numbers import (
+    Change,
     Scale,
     change_text,
     in_unit_of,
@@ -27,7 +27,6 @@ from ksched.report.page.numbers import (
     scale,
     separating,
     shared_scale,
-    with_unit,
 )
 
 if TYPE_CHECKING:
@@ -36,6 +35,7 @@ if TYPE_CHECKING:
 OTHER_PODS = "\N{DAGGER}"
 OTHER_PODS_LEGEND = f"{OTHER_PODS} policy vs baseline over the pods, jobs and replicates with a value under both"
 UNEQUAL_WORK = "\N{DOUBLE DAGGER}"
+_INTERVAL = "95% CI"
 _MAX_REASONS = 4
 _P_VALUES = {
     "p_typical": "unadjusted p",
@@ -46,23 +46,31 @@ _P_VALUES = {
 
 @dataclass(frozen=True)
 class Cell:
-    """One cell of a matrix: main text, a smaller second line, its colour, a tooltip and the verdict in words.
+    """One cell of a matrix: main text, a smaller second line, and its colour.
 
-    Below a value, the second line is the change from the baseline's. The page and LaTeX show no more than these two.
-    A terminal has no chart for the interval: it adds ``typical``, the test's own estimate, and shows ``with_interval``
-    for the change if the interval is that of the change itself. Tooltips show the ``interval`` alone.
-    ``test`` has the results of the change's test by their names, for the page's tooltip and the table's CSV file.
+    Below a value, the second line is the change from the baseline's. ``test`` has the results of that change's test by
+    their names, for the page's tooltip, the table of tests and the CSV file.
     """
 
     text: str
     small: str = ""
     tone: str = ""
-    hint: str = ""
-    verdict: str = ""
-    typical: str = ""
-    with_interval: str = ""
-    interval: str = ""
     test: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def interval(self) -> str:
+        """The confidence interval of its change; "" without one."""
+        return self.test.get(_INTERVAL, "")
+
+    @property
+    def verdict(self) -> str:
+        """The verdict in words; "" unless the metric is tested."""
+        return self.test.get("verdict", "")
+
+    @property
+    def hint(self) -> str:
+        """Its tooltip."""
+        return "; ".join(f"{label}: {text}" for label, text in self.test.items() if text)
 
     @property
     def is_significant(self) -> bool:
@@ -84,32 +92,32 @@ class Cell:
 
 @dataclass(frozen=True)
 class Matrix:
-    """A table of cells with row and column headers; ``note`` appears below the table."""
+    """A table of cells with row and column headers. ``note`` appears below it, and ``metrics`` are what it shows."""
 
     title: str
     columns: Sequence[str]
     rows: Sequence[tuple[str, Sequence[Cell]]]
     corner: str = ""
     note: str = ""
+    metrics: Collection[MetricColumn] = ()
 
 
 def metric_table(comparison: Comparison, workload: str, metrics: Iterable[str]) -> list[Matrix]:
-    """Tabulate policies against metrics, with differences from the baseline. Metrics (``name``, or one part of it,
-    ``name.part``) that no run of the workload has, or that are 0 in all of them, are left out; a list with one table,
-    or an empty one where nothing is left, so that it can be added to others."""
-    columns = metric_columns(comparison, metrics, workload)
-    return [policy_table(comparison, columns, [workload])] if columns else []
+    """Tabulate policies against some metrics, which are ``name`` or ``name.part``, as a list of at most one table.
+
+    A metric is left out if it is 0 or missing in all runs, or if the summary table has it.
+    """
+    columns = [one for one in metric_columns(comparison, metrics, workload) if one not in comparison.answer.columns]
+    return [_policy_table(comparison, columns, workload)] if columns else []
 
 
-def policy_table(comparison: Comparison, columns: Sequence[MetricColumn], workloads: Sequence[str]) -> Matrix:
-    """Tabulate one row per workload and policy, with one unit per column."""
-    scales = {column: column_scale(comparison, [column], workloads) for column in columns}
-    rows = []
-    for workload, policy in itertools.product(workloads, comparison.policies):
-        head = f"{comparison.answer.workloads[workload]}: {policy}" if len(workloads) > 1 else policy
-        rows.append((head, [metric_cell(comparison, policy, workload, column, scales[column]) for column in columns]))
-    corner = "workload: policy" if len(workloads) > 1 else "policy"
-    return Matrix("", [column.title for column in columns], rows, corner)
+def _policy_table(comparison: Comparison, columns: Sequence[MetricColumn], workload: str) -> Matrix:
+    scales = {column: column_scale(comparison, [column], [workload]) for column in columns}
+    rows = [
+        (policy, [metric_cell(comparison, policy, workload, column, scales[column]) for column in columns])
+        for policy in comparison.policies
+    ]
+    return Matrix("", [column.title for column in columns], rows, "policy", metrics=columns)
 
 
 def column_scale(comparison: Comparison, columns: Sequence[MetricColumn], workloads: Sequence[str]) -> Scale:
@@ -170,7 +178,7 @@ def part_table(
         for part, head in heads.items()
         if part in columns
     ]
-    return [Matrix(title, comparison.policies, rows, note=note)] if rows else []
+    return [Matrix(title, comparison.policies, rows, note=note, metrics=list(columns.values()))] if rows else []
 
 
 def metric_cell(
@@ -188,29 +196,20 @@ def metric_cell(
     if difference.verdict == "equal":
         return Cell(own, "equal", "equal")
 
-    evidence = difference.evidence
-    verdict = verdict_text(difference)
-    if verdict and (counts := replicate_counts(difference)):
-        verdict += f" ({counts})"
-    between = "tie" if difference.is_tie else change_text(difference.readable_change, shown)
-    typical = "" if evidence.typical is None else change_text(evidence.typical, shown)
-    # The values come from the cells that are tested, so a second estimate of their change would only confuse.
-    if evidence.typical is not None and comparison.replicate_name == CELL:
-        typical = f"[{range_text(evidence.typical, difference.unit)}]"
-    # So would an estimate with the other sign, which means only that the replicates disagree.
-    if evidence.typical is not None and evidence.typical.size * difference.change.size < 0:
-        typical = f"[{range_text(evidence.typical, difference.unit)}]"
-    work_mark = UNEQUAL_WORK if is_marked_incomparable(comparison, row) else ""
-    interval = range_text(evidence.typical, difference.unit) if evidence.typical else ""
-    p_values = {label: "" if math.isnan(row[key]) else p_text(row[key]) for key, label in _P_VALUES.items()}
-    test = {"verdict": verdict, "95% CI": interval, **p_values, "note": str(row["note"])}
-    hint = "; ".join(f"{label}: {text}" for label, text in test.items() if text)
-    hint = re.sub(r"\((\d+)/(\d+)/(\d+)\)", r"(\1 better, \2 tied, \3 worse)", hint)
-    cell = Cell(own, between + work_mark, difference.verdict, hint, verdict, typical, interval=interval, test=test)
+    change = change_text(difference.readable_change, shown)
+    if difference.is_tie:
+        change = "equal" if difference.is_zero else "tie"
+    if is_marked_incomparable(comparison, row):
+        change += UNEQUAL_WORK
+    test = {"verdict": verdict_text(difference), "better/tied/worse": replicate_counts(difference)}
+    typical = difference.evidence.typical
     # The interval of a resampled trace belongs to its own change.
-    if evidence.is_resampled and evidence.typical and evidence.typical.is_relative == difference.change.is_relative:
-        return replace(cell, typical="", with_interval=typical + work_mark)
-    return cell
+    if typical and not difference.evidence.is_resampled:
+        test["typical change"] = change_text(Change(typical.size, is_relative=typical.is_relative), shown)
+    test[_INTERVAL] = range_text(typical, difference.unit) if typical else ""
+    test |= {label: "" if math.isnan(row[key]) else p_text(row[key]) for key, label in _P_VALUES.items()}
+    test["note"] = str(row["note"])
+    return Cell(own, change, difference.verdict, test)
 
 
 def verdict_text(difference: Difference) -> str:
@@ -314,112 +313,6 @@ def job_counts(comparison: Comparison) -> Matrix:
 def _total(comparison: Comparison, policy: str, metric: str) -> float:
     means = (comparison.mean(policy, workload, metric) for workload in comparison.workloads)
     return sum(mean for mean in means if not math.isnan(mean))
-
-
-MAX_ROWS = 3000
-"""A larger experiment has its statistics in tables/ only, and the headline metrics here."""
-COLUMNS = (
-    "policy", "value", "baseline", "difference", "relative (%)", "typical change [95% CI]", "better/tied/worse",
-    "p", "p (Holm)", "verdict", "note",
-)  # fmt: skip
-
-
-@dataclass(frozen=True)
-class MetricRows:
-    """One metric: its title, description and one row per policy; a single row if all policies are equal."""
-
-    title: str
-    meaning: str
-    rows: list[list[str]]
-
-
-def metric_headers(comparison: Comparison) -> list[str]:
-    """Return the headers of the table of all metrics. A recorded trace has its own change, and no count of wins."""
-    if not comparison.is_resampled:
-        return list(COLUMNS)
-    return [name.removeprefix("typical ") for name in COLUMNS if name != "better/tied/worse"]
-
-
-def whole(comparison: Comparison) -> bool:
-    """Test whether all metrics fit on the page."""
-    return len(comparison.frame) <= MAX_ROWS
-
-
-def metric_rows(comparison: Comparison, workload: str) -> list[MetricRows]:
-    """Tabulate the primary metrics, and the others in which policies differ. Reasons have a table of their own."""
-    defined = comparison.per_run[comparison.per_run["workload"] == workload].dropna(subset=["value"])
-    first = None if whole(comparison) else {(c.metric, c.part) for c in headline_columns(comparison)}
-    found: list[MetricRows] = []
-    sizes = defined.assign(value=defined["value"].abs()).groupby(["metric", "part"], sort=False)["value"].mean()
-    for (metric, part), size in zip(sizes.index, sizes, strict=True):
-        if metric == "unscheduled_by_reason" or (first is not None and (metric, part) not in first):
-            continue
-        definition = comparison.metrics[metric]
-        is_primary = (metric, part) in comparison.primary
-        shown = scale(definition.unit_of(part), size)
-        if definition.unit == "s":  # all times in one unit
-            shown = Scale(1.0, scale("", size).digits + (size < 1), " s")
-        rows = _rows(comparison, workload, (metric, part), shown)
-        is_equal = len(comparison.policies) > 1 and len(rows[0]) == 2
-        if is_primary or (size and not is_equal):
-            title = with_unit(definition.heading(part), shown.suffix.strip()) + ", primary" * is_primary
-            found.append(MetricRows(title, definition.meaning, rows))
-    return found
-
-
-def statistics_table(comparison: Comparison, title: str, corner: str, groups: Iterable[MetricRows]) -> Matrix:
-    """Join the rows of some metrics or workloads into one table, in which each row has its whole name."""
-    _, *headers = metric_headers(comparison)
-    rows = []
-    for group in groups:
-        for policy, *texts in group.rows:
-            texts += [""] * (len(headers) - len(texts))
-            rows.append((f"{group.title}: {policy}", [Cell(text) for text in texts]))
-    return Matrix(title, headers, rows, f"{corner}: policy")
-
-
-def tests_by_workload(comparison: Comparison) -> list[MetricRows]:
-    """Tabulate the test of the primary metric on each workload."""
-    column = comparison.answer.column
-    shown = column_scale(comparison, [column], comparison.workloads)
-    meaning = with_unit(column.title, shown.suffix.strip())
-    return [
-        MetricRows(title, meaning, _rows(comparison, workload, (column.metric, column.part), shown))
-        for workload, title in comparison.answer.workloads.items()
-    ]
-
-
-def _rows(comparison: Comparison, workload: str, key: tuple[str, str], shown: Scale) -> list[list[str]]:
-    others = [(policy, comparison.row(policy, workload, *key)) for policy in comparison.policies[1:]]
-    base = shown.plain(comparison.mean(comparison.baseline, workload, *key))
-    estimates = (comparison.estimate(policy, workload, *key) for policy, _ in others)
-    is_of_all_pods = not any(estimate and estimate.common for estimate in estimates)
-    if is_of_all_pods and all(row is not None and row["verdict"] == "equal" for _, row in others):
-        return [["all", base]]
-    rows = []
-    for policy, row in others:
-        if row is None:
-            rows.append([policy, shown.plain(comparison.mean(policy, workload, *key)), base])
-        else:
-            statistics = _statistics(comparison, row, shown)
-            rows.append([policy, shown.plain(row["value"]), shown.plain(row["baseline"]), *statistics])
-    return rows
-
-
-def _statistics(comparison: Comparison, row: Mapping[str, Any], shown: Scale) -> list[str]:
-    difference = from_baseline(comparison, row["policy"], row["workload"], MetricColumn(row["metric"], row["part"], ""))
-    assert difference is not None
-    counts = [] if comparison.is_resampled else [replicate_counts(difference)]
-    relative = Scale(1.0, 2 if abs(row["relative"]) < 1 else 1, "")
-    return [
-        shown.signed(row["diff"]),
-        relative.signed(row["relative"]),
-        change_text(difference.evidence.typical, shown) if difference.evidence.typical else "",
-        *counts,
-        *(p_text(row[p]) for p in ("p_typical", "p_holm")),
-        verdict_text(difference),
-        str(row["note"]),
-    ]
 
 
 def means_table(title: str, frame: pd.DataFrame, corner: str, unit: str) -> Matrix:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from rich.console import Group, RenderableType
-from rich.table import Table
 from rich.text import Text
 
 from ksched.common.plugin_warnings import not_printed
@@ -14,28 +14,21 @@ from ksched.errors import short_path
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.divergence import first_divergences
 from ksched.report.answer import validity
-from ksched.report.answer.columns import columns_of
 from ksched.report.answer.sentences import headline
 from ksched.report.answer.service_sentences import WithPath, next_steps
-from ksched.report.page.overview import describe_workloads, notation, policy_descriptions, scope, table_notes
+from ksched.report.page.metric_tables import tests_table
+from ksched.report.page.overview import describe_workloads, policy_descriptions, scope, table_notes
 from ksched.report.page.sections.explanation import explanation
-from ksched.report.page.summary_table import STYLES, all_rows, summary_table, text_lines
+from ksched.report.page.summary_table import all_rows, summary_table, text_lines
 from ksched.report.page.tables import (
-    Cell,
     Matrix,
     job_counts,
     legends,
-    policy_table,
 )
 
-_GAP = 2
-_NAME = 22
-"""Longest name of a policy or workload in one line; longer ones are folded."""
-_MIN_COLUMN = 15
+_TESTS = ("verdict", "95% CI", "typical change")
 MAX_POLICIES = 6
 MAX_ROWS = 60
-MAX_WRAPPED_ROWS = 12
-"""With more rows, metrics that do not fit the width are left to the page."""
 MAX_DIVERGENCES = 6
 
 
@@ -77,7 +70,8 @@ def full_summary(
     parts += [Text(f"! {text}", style="yellow") for text in (*warnings, *validity.import_notes(comparison))]
     if comparison.results.question:
         parts.insert(0, Text(comparison.results.question, style="dim"))
-    parts += ["", *map(Text, describe_workloads(comparison)), "", _job_table(comparison), "", *_policies(comparison)]
+    parts += ["", *map(Text, describe_workloads(comparison)), ""]
+    parts += [*_table_lines(job_counts(comparison), width), *_policies(comparison)]
     printed = ""
     policies = comparison.policies[:MAX_ROWS]
     for workload in comparison.workloads[: MAX_ROWS // len(policies)]:
@@ -86,13 +80,9 @@ def full_summary(
         parts += [*lines, ""]
         printed += "".join(line.plain for line in lines)
 
-    if comparison.frame["p_holm"].notna().any():
-        tests = policy_table(comparison, columns_of(comparison, comparison.primary), comparison.workloads)
-        is_long = len(comparison.cells) > MAX_WRAPPED_ROWS
-        for table in _tables(tests, width)[: 1 if is_long else None]:
-            parts += [table, ""]
+    parts += _table_lines(tests_table(comparison, _TESTS), width)
     columns = comparison.answer.columns
-    notes = [scope(comparison), notation(comparison, columns), *table_notes(comparison, columns)]
+    notes = [scope(comparison), *table_notes(comparison, columns)]
     notes += [f"{text}." for text in legends(comparison) if text[0] in printed]
     parts.append(Text(" ".join(filter(None, notes)), style="dim"))
     return Group(*parts, *divergence_lines(comparison, divergence))
@@ -121,15 +111,11 @@ def divergence_lines(comparison: Comparison, entries: Sequence[Mapping[str, Any]
     return lines
 
 
-def _job_table(comparison: Comparison) -> Table:
-    counts = job_counts(comparison)
-    table = Table(box=None, pad_edge=False, padding=(0, _GAP, 0, 0), header_style="bold")
-    table.add_column(counts.corner, max_width=_NAME, overflow="fold")
-    for head in counts.columns:
-        table.add_column(head, justify="right", overflow="fold")
-    for policy, cells in counts.rows[:MAX_ROWS]:
-        table.add_row(Text(policy), *(cell.text for cell in cells))
-    return table
+def _table_lines(table: Matrix, width: int) -> list[Text]:
+    lines = text_lines(replace(table, rows=table.rows[:MAX_ROWS]), width, ())
+    if len(table.rows) > MAX_ROWS:
+        lines.append(Text(f"{len(table.rows) - MAX_ROWS} more rows are in the report"))
+    return [*lines, Text()] if lines else []
 
 
 def _policies(comparison: Comparison) -> list[Text]:
@@ -138,46 +124,3 @@ def _policies(comparison: Comparison) -> list[Text]:
         return []
     known = policy_descriptions(comparison)
     return [*(Text.assemble((policy, "bold"), f"  {text}") for policy, text in known.items() if text), Text("")]
-
-
-def _tables(matrix: Matrix, width: int) -> list[Table]:
-    """Split a matrix into tables that fit ``width``."""
-    rows = matrix.rows[:MAX_ROWS]
-    available = width - _GAP - min(_NAME, max(len(matrix.corner), *(len(name) for name, _ in rows)))
-    groups: list[dict[int, int]] = []
-    for i in range(len(matrix.columns)):
-        needed = (
-            max(
-                _MIN_COLUMN,
-                *(len(text) for _, row in rows for text in (row[i].text, _change(row[i]), _typical(row[i]))),
-            )
-            + _GAP
-        )
-        if not groups or sum(groups[-1].values()) + needed > available:
-            groups.append({})
-        groups[-1][i] = needed
-    tables = []
-    for group in groups:
-        table = Table(box=None, pad_edge=False, padding=(0, _GAP, 0, 0), header_style="bold")
-        table.add_column(matrix.corner, max_width=_NAME, overflow="fold")
-        for i, needed in group.items():
-            table.add_column(Text(matrix.columns[i]), justify="right", max_width=needed - _GAP, overflow="fold")
-        for name, cells in rows:
-            table.add_row(Text(name), *(_cell(cells[i]) for i in group))
-        if len(matrix.rows) > len(rows):
-            table.caption = f"{len(matrix.rows) - len(rows)} more rows are in the report"
-        tables.append(table)
-    return tables
-
-
-def _change(cell: Cell) -> str:
-    return cell.with_interval or cell.small
-
-
-def _typical(cell: Cell) -> str:
-    return cell.typical and f"typical {cell.typical}"
-
-
-def _cell(cell: Cell) -> Text:
-    below = "".join(f"\n{line}" for line in (_change(cell), _typical(cell), cell.verdict.replace("p = ", "p=")) if line)
-    return Text.assemble(cell.text, (below, STYLES.get(cell.tone, "dim")))

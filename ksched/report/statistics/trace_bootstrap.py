@@ -34,11 +34,6 @@ class TraceChange(TypicalChange):
     standard_error: float = math.nan
     degrees_of_freedom: int = 0
 
-    def smallest_significant(self, alpha: float) -> tuple[float, float]:
-        """Return the smallest decrease and increase that would be significant, in the unit of ``estimate``."""
-        margin = _critical_t(self.degrees_of_freedom, alpha) * self.standard_error
-        return _displayed(-margin, self.is_relative), _displayed(margin, self.is_relative)
-
 
 def trace_change(
     on_trace: tuple[float, float], values: npt.ArrayLike, baseline: npt.ArrayLike, *, relative: bool = True

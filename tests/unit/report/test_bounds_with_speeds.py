@@ -30,7 +30,7 @@ def test_a_batch_is_measured_against_its_fastest_node():
         assert MEAN_JCT.function(run) == 100
         assert MAKESPAN.function(run) == pytest.approx(800 / 4.5)
     text = cause(comparison, comparison.workloads[0])
-    assert text.endswith("Run times lower the mean by 5.83 min, and waits raise it by 50.0 s.")
+    assert text.endswith("Run times lower the mean by 350.0 s, and waits raise it by 50.0 s.")
 
 
 @pytest.mark.slow

@@ -57,9 +57,9 @@ def test_each_departure_is_a_sentence(comparison: Comparison) -> None:
     told = {one.policy: one.sentence for one in first_divergences(comparison)}
     assert list(told) == ["best-fit", "default-again"], "in the order of the policies"
     assert told["best-fit"] == Mentions(
-        "17", "seed 42", "3.00 s", "default/w3-0", "n-4", "best-fit", "nowhere", "default", "12", "11", "20", "A note"
+        "17", "3.00 s", "default/w3-0", "n-4", "best-fit", "nowhere", "default", "12", "11", "20", "A note"
     )
-    assert told["default-again"] == Mentions("default-again", "never", "default", "42")
+    assert told["default-again"] == Mentions("default-again", "never", "default")
 
 
 def between_two_nodes(own: tuple[int, int], base: tuple[int, int], decision: int) -> dict[str, Any]:
@@ -103,7 +103,8 @@ def test_the_page_shows_them(comparison: Comparison) -> None:
         "Fit: Insufficient cpu",
     ):
         assert text in page
-    assert 'raw score 15.5">31<small>31 × 1</small>' in page
+    assert 'raw score: 15.5">31</td>' in page
+    assert "First divergence from default (seed " in page
     assert '<td class="chosen">131<small>chosen</small>' in page
 
 

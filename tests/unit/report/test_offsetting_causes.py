@@ -29,7 +29,7 @@ def test_parts_that_offset_each_other_are_times(baseline, word, own, others):
         progress=False,
     ).comparison
     text = cause(comparison, comparison.workloads[0])
-    assert text.startswith(f"The {word} of ") and ", 3.00 s, is the net of opposite effects: " in text
+    assert text.startswith(f"The {word} of ") and ", 3.0 s, is the net of opposite effects: " in text
     assert f"33% of all, {own} the mean by 30.0 s, and the other jobs {others} it by 27.0 s." in text
     assert "% of the" not in text
 

@@ -8,7 +8,6 @@ import pandas as pd
 import pyarrow.parquet as pq
 import pytest
 
-import ksched
 from ksched.report import compare, open_results
 from ksched.report.page.sections.fairness import owners_section
 
@@ -42,7 +41,7 @@ def test_the_queues_stand_in_a_table_with_their_waits_under_each_policy(with_que
     waits = found.tables[0]
     assert (waits.corner, list(waits.columns)) == ("queue", list(with_queues.policies))
     assert [name for name, _ in waits.rows] == ["b", "a"], "the one with most jobs first"
-    assert all(fact in found.sentences[0] for fact in ("of a ", "3.61 min under default", "3.62 min under other"))
+    assert [cell.text for cell in waits.rows[1][1]] == ["216.6 s", "217.5 s"]
     shares = found.data["shares"]
     assert set(shares["owner"]) == {"a", "b"} and set(shares["policy"]) == set(with_queues.policies)
 
@@ -51,13 +50,3 @@ def test_the_queues_stand_in_a_table_with_their_waits_under_each_policy(with_que
 def test_without_owners_there_is_no_such_section(results):
     comparison = compare(open_results(results))
     assert owners_section(comparison, comparison.workloads[0]) is None
-
-
-@pytest.mark.slow
-def test_a_listed_user_is_not_said_to_wait_longest_of_all(tmp_path):
-    users = [*(f"u{number}" for number in range(10) for _ in range(2)), "last"]
-    jobs = pd.DataFrame({"user": users, "submit_s": range(21), "run_s": 100, "cpu_cores": 1})
-    nodes = pd.DataFrame({"name": ["a"], "cpu": 1, "mem_gb": 1})
-    ksched.evaluate({"fifo": "Fifo"}, jobs, nodes=nodes, output=tmp_path / "r", jobs=1, progress=False)
-    comparison = compare(open_results(tmp_path / "r"))
-    assert owners_section(comparison, comparison.workloads[0]).sentences[0].startswith("Among the largest users")

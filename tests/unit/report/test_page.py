@@ -417,5 +417,5 @@ def test_the_command_prints_the_table_and_writes_the_page(
     assert "lower mean job wait than free-memory" in " ".join(short.split()) and len(short.splitlines()) <= 30
     report(directory, baseline="free-memory", figures=False, verbose=True)
     out = capsys.readouterr().out
-    assert "change from free-memory" in " ".join(out.split())
+    assert "Workload " in out and "Workload " not in short
     assert str(directory / "report" / "index.html") in out.replace("\n", "")

@@ -50,4 +50,4 @@ def test_a_function_in_the_list_is_a_section_of_the_page(
 def test_a_metric_table_is_empty_where_no_run_has_the_metric(found: Comparison) -> None:
     assert metric_table(found, "demo", ["cost", "no_such_metric"]) == []
     (table,) = metric_table(found, "demo", ["imbalance_mean"])
-    assert table.columns == ["CPU load imbalance", "Memory load imbalance"]
+    assert table.columns == ["Memory load imbalance"], "the summary has that of CPU"

@@ -242,7 +242,7 @@ def test_an_overall_gain_names_the_workload_with_a_loss() -> None:
 @pytest.mark.slow
 def test_each_of_a_few_workloads_gets_its_own_verdict() -> None:
     workloads = {"a": workload_with_gain(50, 1), "c": workload_with_gain(-40, 1), "d": workload_with_gain(1, 60)}
-    assert finding(invented(workloads)) == Mentions("better on a", "worse on c", "no verdict on d", "not significant")
+    assert finding(invented(workloads)) == Mentions("better on a", "worse on c", "d (−0.4%): not significant")
 
 
 @pytest.mark.slow
@@ -268,16 +268,6 @@ def test_policies_that_serve_other_pods_are_compared_on_that_too(found: Comparis
     mean = found.overlap.groupby("policy")["scheduled_there_only"].mean()
     assert set(told) == {"free-memory", "best-fit"}
     assert f"{mean['free-memory']:.1f} only under default" in told["free-memory"]
-
-
-@pytest.mark.slow
-def test_the_censored_pods_stand_in_a_table(found: Comparison) -> None:
-    rows = dict(validity.censoring_table(found))
-    mean = found.censoring[found.censoring["policy"] == "free-memory"].mean(numeric_only=True)
-    created, never, shares, running = rows["free-memory"]
-    assert (created, never) == ("400.0", f"{mean['never_scheduled']:.1f}")
-    assert shares.startswith(f"{100 * mean['never_scheduled_cpu']:.1f}% CPU, ")
-    assert running == f"{mean['unfinished'] - mean['never_scheduled']:.1f}"
 
 
 @pytest.mark.slow

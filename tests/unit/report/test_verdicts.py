@@ -17,7 +17,6 @@ from ksched.report.export.latex import escape, main_table
 from ksched.report.page import html
 from ksched.report.page.screen import one_screen
 from ksched.report.page.sections.explanation import cause
-from ksched.report.page.tables import metric_headers, metric_rows
 from ksched.traces import from_jobs
 from ksched.traces.edit import TraceEdits, edit_trace
 from tests.unit.report.answers import bounds_of, finding
@@ -156,8 +155,6 @@ def test_the_draws_of_a_trace_are_never_counted_as_wins(eight_draws):
     page = re.sub(r"(?s)<script.*?</script>", "", html.render(eight_draws, {}))
     for text in (console.file.getvalue(), page, main_table(eight_draws)):
         assert not re.findall(r"in\s\d+\sof\s\d+\sdraws|\b\d/\d/\d\b|/tie[sd]/|typical change", text)
-    rows = [row for metric in metric_rows(eight_draws, eight_draws.workloads[0]) for row in metric.rows]
-    assert max(map(len, rows)) == len(metric_headers(eight_draws))
 
 
 @pytest.mark.sample(2)

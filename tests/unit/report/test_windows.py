@@ -237,4 +237,4 @@ def test_compare_prints_its_verdict_first_and_draws_figures_on_request(overloade
 
 def test_one_replicate_on_several_workloads_is_not_called_not_significant():
     comparison = invented({w: {"a": {"job_wait_mean": [1.0]}, "b": {"job_wait_mean": [9.0]}} for w in ("x", "y")})
-    assert "no verdict on x (+800.0%) and y (+800.0%)" in str(comparison.answer)
+    assert "x (+800.0%) and y (+800.0%): one replicate" in str(comparison.answer)

@@ -29,11 +29,8 @@ tables, or None. The name of a figure is unique in the page and names its anchor
 
 Sections start collapsed, unless they set ``is_open``.
 The whole page is limited to 1,500 words: state the result in a sentence or two, and leave
-definitions to the metrics' docstrings, which the page shows when a reader points at a name.
-
-Where to change what:
-
-- To add a report section: this package; its ``__init__.py`` explains how.
+definitions to the metrics' docstrings, to which the page links. Metrics alone need no section, since the page has a
+table of them all.
 """
 
 from __future__ import annotations
@@ -56,7 +53,6 @@ SECTIONS = (
     fairness.classes_section,
     times.times_section,
     fairness.owners_section,
-    costs.interruptions_section,
     costs.energy_section,
 )
 """The core's sections, in page order. Those of the features follow them."""
@@ -64,7 +60,6 @@ _ONLY_ON_PAGE = (
     times.jct_section,
     fairness.classes_section,
     times.times_section,
-    costs.interruptions_section,
     costs.energy_section,
 )
 """The sections that export nothing, and so are built only for the workloads that the page shows in detail."""
@@ -80,7 +75,8 @@ def all_sections(comparison: Comparison, detailed: Collection[str] | None = None
 
 def workload_sections(comparison: Comparison, workload: str, *, is_shown: bool = True) -> Iterator[Section]:
     """Build a workload's non-empty sections: the core's, then the features'."""
-    for build in (*SECTIONS, *(module.section for module in features.modules("report"))):
+    of_features = [module.section for module in features.modules("report") if hasattr(module, "section")]
+    for build in (*SECTIONS, *of_features):
         if not is_shown and build in _ONLY_ON_PAGE:
             continue
         if (section := build(comparison, workload)) is not None and (section.has_content or section.data):

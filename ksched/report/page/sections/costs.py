@@ -1,4 +1,4 @@
-"""The sections on what a schedule spends: work lost to interruptions, and energy with its price and carbon."""
+"""The sections on what a schedule costs: energy with its price and carbon, and the services that are worse off."""
 
 from __future__ import annotations
 
@@ -15,12 +15,6 @@ from ksched.report.metrics.energy import ENERGY
 from ksched.report.page.tables import Cell, Matrix, Section, metric_table
 
 _MAX_HARMS = 10
-
-
-def interruptions_section(comparison: Comparison, workload: str) -> Section:
-    """Compare interruptions, whatever their cause."""
-    tables = metric_table(comparison, workload, ("lost_pods", "wasted_work"))
-    return Section("Interruptions", tables=tables)
 
 
 def energy_section(comparison: Comparison, workload: str) -> Section | None:

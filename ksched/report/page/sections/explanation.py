@@ -20,7 +20,7 @@ from ksched.report.answer.selection import costs_against
 from ksched.report.answer.sentences import costs_text
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure, Spec
 from ksched.report.charts.spec import Quantity, category, change_name, chart, mark, tooltip, with_note
-from ksched.report.page.numbers import Scale, capitalised, rounds_away, scale
+from ksched.report.page.numbers import Scale, capitalised, rounds_away, scale, shared_scale
 from ksched.report.page.overview import MAX_NAMED
 from ksched.report.page.record_check import record_sentences
 from ksched.report.page.sections.times import is_side_effect
@@ -39,7 +39,7 @@ _TIE = 1e-6
 
 
 def explained(comparison: Comparison, workload: str) -> tuple[str, str] | None:
-    """Choose the policy and the mean time whose difference the finding is closest to; None if none differs."""
+    """Choose the summary's first policy that differs in a mean time, and that metric; None if there is none."""
     answer = comparison.answer
     is_about_jct = "completion" in answer.column.metric
     if _has_speeds(comparison, workload):  # the wait alone leaves out how fast the jobs ran
@@ -47,7 +47,7 @@ def explained(comparison: Comparison, workload: str) -> tuple[str, str] | None:
     for metric in sorted(SPLIT, key=lambda name: ("completion" in name) != is_about_jct):
         rows = [row for policy in answer.policies if (row := comparison.row(policy, workload, metric)) and row["diff"]]
         if rows:
-            return str(min(rows, key=lambda row: row["diff"])["policy"]), metric
+            return str(rows[0]["policy"]), metric
     return None
 
 
@@ -89,7 +89,8 @@ def _run_time_cause(parts: pd.DataFrame) -> str:
         return ""
     if abs(wait_s) <= _MIN_LOSS * abs(run_s):
         return " It comes from run times."
-    return f" Run times {_effect(run_s, 'the mean')}, and waits {_effect(wait_s, 'it')}."
+    shown = shared_scale("s", [abs(run_s), abs(wait_s)])
+    return f" Run times {_effect(run_s, 'the mean', shown)}, and waits {_effect(wait_s, 'it', shown)}."
 
 
 def _groups_cause(comparison: Comparison, workload: str, policy: str, metric: str) -> str:
@@ -107,13 +108,15 @@ def _groups_cause(comparison: Comparison, workload: str, policy: str, metric: st
         most["part_s"],
         most["largest_job_s"],
     )
+    shown = shared_scale("s", [abs(total), abs(part)])
     is_one_job = largest / total > 0.5 and not math.isclose(largest, part)
     offset = -parts.loc[parts["by"] == most["by"], "share"].clip(upper=0).sum()
     is_opposed = most["share"] > 1 and offset > _MAX_OFFSET
     if is_opposed or largest / total - 1 > _MAX_OFFSET:
-        text = f"The {subject}, {_time(total)}, is the net of opposite effects: {group} {_effect(part, 'the mean')}"
-        text += f" (one of them alone by {_time(largest)})" if is_one_job else ""
-        text += "." if math.isclose(part, total) else f", and the other jobs {_effect(total - part, 'it')}."
+        text = f"The {subject}, {shown.value(abs(total))}, is the net of opposite effects: "
+        text += f"{group} {_effect(part, 'the mean', shown)}"
+        text += f" (one of them alone by {shown.value(abs(largest))})" if is_one_job else ""
+        text += "." if math.isclose(part, total) else f", and the other jobs {_effect(total - part, 'it', shown)}."
     else:
         text = f"{capitalised(group)} make {_percent(min(most['share'], 1))} of the {subject}"
         text += f"; one of them alone makes {_percent(largest / total)}." if is_one_job else "."
@@ -121,17 +124,13 @@ def _groups_cause(comparison: Comparison, workload: str, policy: str, metric: st
     least = kinds.iloc[int(kinds["share"].to_numpy().argmin())]
     if least["share"] > -_MIN_LOSS:
         return text
-    amount = _time(least["difference_s"])
+    amount = scale("s", least["difference_s"]).value(abs(least["difference_s"]))
     other = f"{capitalised(least['group'])} ({_percent(least['job_share'])}) {'lose' if total < 0 else 'gain'} {amount}"
     return f"{text} {other} each on average."
 
 
-def _time(seconds: float) -> str:
-    return scale("s", seconds).value(abs(seconds))
-
-
-def _effect(seconds: float, target: str) -> str:
-    return f"{'lower' if seconds < 0 else 'raise'} {target} by {_time(seconds)}"
+def _effect(seconds: float, target: str, shown: Scale) -> str:
+    return f"{'lower' if seconds < 0 else 'raise'} {target} by {shown.value(abs(seconds))}"
 
 
 def _percent(share: float) -> str:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
@@ -12,8 +14,8 @@ from ksched.report.charts.spec import Quantity, chart, mapped, mark, number, tim
 from ksched.report.data.job_classes import CLASSES
 from ksched.report.data.owners import OTHERS, listed_owners
 from ksched.report.metrics.fairness import shares_over_time
-from ksched.report.page.numbers import listed, scale, shared_scale
-from ksched.report.page.tables import Cell, Matrix, Section, metric_table, part_table
+from ksched.report.page.numbers import listed
+from ksched.report.page.tables import Section, metric_table, part_table
 from ksched.report.views.node_use import first_replicate
 
 WAITING, SLOWDOWN = "waiting_by_class_mean", "slowdown_by_class_mean"
@@ -72,10 +74,10 @@ def owners_section(comparison: Comparison, workload: str) -> Section | None:
     else:
         return None
     shares = _shares(comparison, workload, by, names)
+    waits = part_table(comparison, workload, f"waiting_by_{by}_mean", "Mean wait", {name: name for name in names})
     return Section(
         f"Fairness by {by}",
-        sentences=_longest(comparison, workload, by, names),
-        tables=[_waits(comparison, workload, by, names), *metric_table(comparison, workload, _FAIRNESS)],
+        tables=[*(replace(table, corner=by) for table in waits), *metric_table(comparison, workload, _FAIRNESS)],
         figures=[shares_figure(shares, by)] if len(shares) else [],
         data={"shares": shares},
     )
@@ -87,43 +89,6 @@ def _names(comparison: Comparison, workload: str, by: str) -> list[str]:
     names = [*listed_owners(next(iter(runs.values()))[0])[by], OTHERS]
     metric = f"waiting_by_{by}_mean"
     return [name for name in names if any(comparison.mean(policy, workload, metric, name) >= 0 for policy in runs)]
-
-
-def _waits(comparison: Comparison, workload: str, by: str, names: list[str]) -> Matrix:
-    def waits(statistic: str, name: str) -> list[float]:
-        return [comparison.mean(one, workload, f"waiting_by_{by}_{statistic}", name) for one in comparison.policies]
-
-    shown = shared_scale("s", [mean for name in names for mean in waits("mean", name)]).value
-    rows = []
-    for name in names:
-        pairs = zip(waits("mean", name), waits("p99", name), strict=True)
-        rows.append((name, [Cell(shown(mean), f"p99 {shown(tail)}") for mean, tail in pairs]))
-    note = "Mean over jobs; one that never started counts until the end of the run."
-    if len(comparison.seeds) > 1 and workload not in comparison.of_whole_replays:
-        note += f" Each {comparison.replicate_name} with jobs of the {by} counts equally."
-    return Matrix("Mean wait", comparison.policies, rows, corner=by, note=note)
-
-
-def _longest(comparison: Comparison, workload: str, by: str, names: list[str]) -> list[str]:
-    """State whose jobs wait longest under each policy, and how long."""
-    longest: dict[str, tuple[str, str]] = {}
-    for policy in comparison.policies:
-        waits = {
-            name: comparison.mean(policy, workload, f"waiting_by_{by}_mean", name) for name in names if name != OTHERS
-        }
-        known = {name: wait for name, wait in waits.items() if wait > 0}
-        if known:
-            most = max(known, key=lambda name: known[name])
-            longest[policy] = most, scale("s", known[most]).value(known[most])
-    if not longest:
-        return []
-    if len({most for most, _ in longest.values()}) == 1:
-        most = next(iter(longest.values()))[0]
-        opening = f"Among the largest {by}s, jobs" if OTHERS in names else "Jobs"
-        texts = [f"{wait} under {policy}" for policy, (_, wait) in longest.items()]
-        return [f"{opening} of {most} wait longest: {listed(texts)}."]
-    texts = [f"{most} under {policy} ({wait})" for policy, (most, wait) in longest.items()]
-    return [f"Longest mean wait among the largest {by}s: {listed(texts)}."]
 
 
 def _shares(comparison: Comparison, workload: str, by: str, names: list[str]) -> pd.DataFrame:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ksched.common.accounting.names import TIE_BREAK
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.plugin_effects import HEADINGS, effect_shares, share_texts, telling
 from ksched.report.page.tables import Cell, Matrix, Section
@@ -22,7 +23,8 @@ def plugins_section(comparison: Comparison, workload: str) -> Section | None:
         rows = []
         for row in telling(shares[shares["policy"] == policy], own).to_dict("records"):
             texts = [f"{row['decisions']:,}", *share_texts(row, headings)]
-            rows.append((row["plugin"], [Cell(text) for text in texts]))
+            head = row["plugin"] if row["point"] == TIE_BREAK else f"{row['plugin']}, {row['point']}"
+            rows.append((head, [Cell(text) for text in texts]))
         if rows:
             tables.append(Matrix("", ["decisions", *headings.values()], rows, policy))
     meaning = (

@@ -11,9 +11,10 @@ from ksched.report.charts import all_figures, by_policy, curves, heat_maps
 from ksched.report.charts.figure import VERDICT_COLOURS
 from ksched.report.charts.spec import Quantity, policy_lines, time_axis, tooltip
 from ksched.report.charts.sweep import _x_encoding
+from ksched.report.page import metric_tables
 from ksched.report.page.sections.fairness import shares_figure
 from ksched.report.page.summary_table import summary_table
-from ksched.report.page.tables import policy_table
+from ksched.report.page.tables import metric_cell
 from tests.unit.report.invented import invented
 
 WAIT = "job_wait_mean"
@@ -88,15 +89,24 @@ def test_changes_have_a_row_for_each_policy_and_an_interval_where_one_was_tested
 
 
 @pytest.mark.parametrize(
-    ("workloads", "corner", "head"), [(["a"], "policy", "default"), (["a", "b"], "workload: policy", "a: default")]
+    ("workloads", "head"), [(["a"], "Mean job wait: mine"), (["a", "b"], "Mean job wait, a: mine")]
 )
-def test_a_table_names_workloads_only_if_there_are_several(workloads, corner, head):
+def test_the_table_of_tests_names_workloads_only_if_there_are_several(workloads, head):
     comparison = invented({name: {"default": {WAIT: BASE}, "mine": {WAIT: BETTER}} for name in workloads})
-    table = policy_table(comparison, [comparison.answer.column], workloads)
-    assert (table.corner, table.rows[0][0]) == (corner, head)
-    (cell,) = table.rows[1][1]
-    assert "8/0/0" in cell.verdict
-    assert f"95% CI: {cell.interval}" in cell.hint
+    table = metric_tables.tests_table(comparison)
+    name, cells = table.rows[0]
+    shown = dict(zip(table.columns, (cell.text for cell in cells), strict=True))
+    assert (name, shown["verdict"], shown["better/tied/worse"]) == (head, "better", "8/0/0")
+    assert f"95% CI: {shown['95% CI']}" in metric_cell(comparison, "mine", "a", comparison.answer.column).hint
+
+
+def test_other_metrics_leave_out_what_is_equal_or_repeated():
+    same = {"allocation_mean.cpu": BASE}
+    default = same | {WAIT: BASE, "pending_mean": BASE, "job_wait_p50": BASE, "job_wait_max": BETTER}
+    mine = same | {WAIT: BETTER, "pending_mean": BETTER, "job_wait_p50": [1] * 8, "job_wait_max": BASE}
+    comparison = invented({"a": {"default": default, "mine": mine}}, primary=[WAIT])
+    rows = metric_tables.other_metrics_table(comparison, "a", []).rows
+    assert [name for name, _ in rows] == ["Median job wait", "Maximum job wait"]
 
 
 @pytest.mark.parametrize(("metric", "unit"), [("imbalance_mean.cpu", "(pp)"), (WAIT, "(%)")])

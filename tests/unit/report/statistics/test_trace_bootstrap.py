@@ -22,7 +22,6 @@ def test_the_change_is_the_traces_own_and_the_spread_its_error(draws, freedom):
     assert change.is_relative
     assert (change.estimate, change.low, change.high) == pytest.approx((-50, 50 / factor - 100, 50 * factor - 100))
     assert change.p == pytest.approx(2 * stats.t.sf(math.log(2) / error, freedom))
-    assert change.smallest_significant(0.05) == pytest.approx((100 / factor - 100, 100 * factor - 100))
 
 
 def test_a_zero_makes_the_change_a_difference():
