@@ -163,7 +163,7 @@ class Decision:
 
     @property
     def rejections(self) -> tuple[Rejection, ...]:
-        """Rejection reasons: as set, otherwise derived from ``tally``."""
+        """Rejection reasons: as set, otherwise derived from the results of the filters."""
         if self._rejections is None:
             self._rejections = self.tally.rejections() if self.tally is not None else ()
         return self._rejections

@@ -65,11 +65,6 @@ class MinMaxNormalizer:
             return np.zeros_like(raw)
         return _scaled(raw - low, high - low)
 
-    def within_bounds(self, inputs: Any) -> bool:
-        """Return whether :meth:`apply` is certain to give 0..100: the range is finite and cannot overflow."""
-        low, high = inputs
-        return bool(high - low <= np.iinfo(np.int64).max // MAX_NODE_SCORE)
-
 
 class BestOnlyNormalizer:
     """Give 100 to the feasible nodes with the highest raw score and 0 to all others.

@@ -8,8 +8,7 @@ asked for first. Nothing else (no thread, no hash, no wall clock) has a say, so 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Sequence
-from copy import copy
+from collections.abc import Callable
 from heapq import heapify, heappop, heappush
 from typing import Any
 
@@ -28,11 +27,10 @@ class Timer:
     """A pending call. Cancelling it after it has run does nothing."""
 
     # Kernel.call_at sets these, which is faster than an __init__.
-    __slots__ = ("_kernel", "args", "background", "fn", "sequence", "time")
+    __slots__ = ("_kernel", "args", "background", "fn", "time")
 
     _kernel: Kernel
     time: int
-    sequence: float
     fn: Callable[..., object] | None
     args: tuple[Any, ...]
     background: bool
@@ -55,7 +53,7 @@ class Kernel:
 
     def __init__(self) -> None:
         self.now = 0
-        self._heap: list[tuple[int, int, float, Timer]] = []
+        self._heap: list[tuple[int, int, int, Timer]] = []
         self._sequence = 0
         self._cancelled = 0
         self._background = 0
@@ -73,7 +71,7 @@ class Kernel:
         if time < self.now or priority < 0:
             raise ValueError(f"cannot call at {time} ns with priority {priority}: it is {self.now} ns already")
         timer = Timer()
-        self._sequence = timer.sequence = sequence = self._sequence + 1
+        self._sequence = sequence = self._sequence + 1
         timer._kernel = self
         timer.time = time
         timer.fn = fn
@@ -92,16 +90,6 @@ class Kernel:
         timer.background = True
         self._background += 1
         return timer
-
-    def split(self, timer: Timer, arguments: Sequence[Any], *, priority: int) -> list[Timer]:
-        """Replace a pending call of this ``priority`` by one for each argument. They take its place in the order."""
-        fn, parts = timer.fn, []
-        timer.cancel()
-        for position, argument in enumerate(arguments, start=1):
-            parts.append(part := copy(timer))
-            part.fn, part.args, part.sequence = fn, (argument,), timer.sequence + position / (len(arguments) + 1)
-            heappush(self._heap, (part.time, priority, part.sequence, part))
-        return parts
 
     def comes_next(self, priority: int) -> bool:
         """Return whether a call scheduled now for this instant would run next.

@@ -27,6 +27,8 @@ MEMBER = re.compile(r"(\w*)(?<=[\w)\]])(?<!\[\])\.(?=([a-z]\w*))")
 MODULE_PATH = re.compile(rf"\b(?:{PACKAGE}|np|pd)(?:\.[a-z]\w*)*")
 VARIABLES = {"cycle": "Cycle", "jobs": "JobTable", "nodes": "NodeView", "plan": "JobPlan", "pod": "PodView"}
 """The arguments of a plugin's methods, with their classes."""
+FILE_KEYS = {"run_time.neighbours"}
+"""The keys of files that look like a use of an internal member."""
 
 pytestmark = pytest.mark.slow
 
@@ -72,7 +74,7 @@ def own_members(cls):
         if base.__module__.startswith("ksched"):
             members.update(vars(base), inspect.get_annotations(base))
             with suppress(OSError):  # a generated class has no source
-                members.update(re.findall(r"\bself\.(\w+)(?::[^=\n]+)? = ", inspect.getsource(base)))
+                members.update(re.findall(r"\bself\.(\w+)(?::[^=\n]+|[),]+)? = ", inspect.getsource(base)))
     return members
 
 
@@ -102,7 +104,7 @@ def unlisted_members(text):
         name = VARIABLES.get(owner, owner)
         if member in (classes[name][1] if name in classes else internal):
             found.add(f"{owner}.{member}")
-    return sorted(found)
+    return sorted(found - FILE_KEYS)
 
 
 def test_the_manual_uses_only_listed_names() -> None:

@@ -95,7 +95,6 @@ def build_answer(comparison: Comparison) -> Answer:
         assumptions=assumptions_of(comparison, column, findings, rows),
         compared=() if POLICY_AXIS in comparison.compared else comparison.compared,
         columns=rows,
-        key_columns=rows,
         service_columns=rows if _is_about_services(comparison, findings) else (),
         curves=curves_of(comparison, column, subjects) if subjects else (),
         missing_inputs=tuple(missing_inputs(comparison)),

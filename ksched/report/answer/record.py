@@ -531,7 +531,7 @@ class Answer:
         leading: The best policy over several workloads, and those that are not significantly behind it.
         assumptions: What the runs took for granted.
         compared: The axes whose values are compared, if these are not policies.
-        columns: The metrics of the summary table, one for each row. ``key_columns`` is the same.
+        columns: The metrics of the summary table, one for each row.
         service_columns: Equal to ``columns`` if risks are measured per service; otherwise empty.
         warnings: What may make the result wrong, the most important first. Each has a ``kind`` and a ``text``.
         curves: The sweeps of a decision time, and the other sweeps that cross the baseline.
@@ -566,7 +566,6 @@ class Answer:
     assumptions: Assumptions = field(default_factory=Assumptions)
     compared: tuple[str, ...] = ()
     columns: tuple[MetricColumn, ...] = ()
-    key_columns: tuple[MetricColumn, ...] = ()
     service_columns: tuple[MetricColumn, ...] = ()
     warnings: tuple[WarningRecord, ...] = ()
     curves: tuple[Curve, ...] = ()

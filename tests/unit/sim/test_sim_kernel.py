@@ -122,14 +122,3 @@ def test_a_closed_pipe_drops_what_is_on_its_way() -> None:
     pipe.close()
     kernel.run()
     assert seen == []
-
-
-def test_the_parts_of_a_split_call_keep_its_place_and_can_be_cancelled() -> None:
-    kernel, seen = Kernel(), []
-    kernel.call_at(1, seen.append, "before", priority=3)
-    whole = kernel.call_at(1, seen.append, "whole", priority=3)
-    kernel.call_at(1, seen.append, "after", priority=3)
-    kernel.split(whole, ["a", "b", "c"], priority=3)[1].cancel()
-    assert kernel.pending == 4
-    kernel.run()
-    assert seen == ["before", "a", "c", "after"]

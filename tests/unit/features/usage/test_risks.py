@@ -151,7 +151,7 @@ def test_an_autoscaler_adds_a_node_for_a_pod_that_a_filter_on_usage_rejects(kind
 def test_an_answer_shows_the_risks_that_more_nodes_avoid():
     trace = trace_of(*(Replica(name, {0: (3, 1)}, submit=60 * n) for n, name in enumerate("abc")), nodes=3)
     result = ksched.evaluate(["MostAllocated", "default"], trace, baseline="MostAllocated", **AUTO)
-    shown = {column.metric for column in result.answer.key_columns}
+    shown = {column.metric for column in result.answer.columns}
     assert "unserved_cpu" in shown and "oom_kills" not in shown
 
 
