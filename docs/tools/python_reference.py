@@ -112,6 +112,7 @@ def _entry(name: str) -> str:
         if members and ":**" in "".join(parts):
             parts.append("**Members:**")
         parts += members
+        parts.append(_other_attributes(value, "\n".join(parts)))
     else:
         parts += [_code_block(name.rpartition(".")[2], source), _markdown(_docstring(source))]
     return "\n\n".join(filter(None, parts)) + "\n\n"
@@ -143,8 +144,6 @@ def _members(cls: type) -> Iterator[str]:
     for base in cls.__mro__:
         if not base.__module__.startswith(("ksched.", "ksched_plugins.")):
             continue
-        if base is not cls and "compat" in base.__module__:
-            continue
         if base is not cls and base in entries:
             yield f"It also has the members of {_link(entries[base])}."
             return
@@ -157,6 +156,22 @@ def _members(cls: type) -> Iterator[str]:
         elif texts:
             names = ", ".join(f"`{name}`" for name in texts)
             yield f"- {names}: inherited, see {_link(entries[sibling])}."
+
+
+def _other_attributes(cls: Any, entry: str) -> str:
+    """Name the public members that an entry does not mention, such as attributes that the constructor sets."""
+    members = public_members(cls)
+    documented = [pkgutil.resolve_name(name) for name in documented_names()]
+    for base in cls.__mro__[1:]:
+        if base in documented:
+            members -= public_members(base)
+    if cls.__name__ in _KEY_PAGES:
+        members -= cls.model_fields.keys()
+    members -= set(re.findall(r"`(\w+)[`:(]", entry))
+    if not members:
+        return ""
+    names = ", ".join(f"`{member}`" for member in sorted(members))
+    return f"**Other attributes:** {names}."
 
 
 def _link(name: str) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import json
+import pkgutil
 import re
 from contextlib import suppress
 from functools import cache
@@ -12,8 +13,9 @@ from pathlib import Path
 from types import ModuleType
 
 import pytest
-from public_api import public_api, reference_links
+from public_api import public_api, without_entry
 from public_names import listed, plugin_classes, public_members, runnable_modules, value_of
+from python_reference import api_pages
 
 from tests.released.freeze import public_signatures
 
@@ -29,6 +31,14 @@ VARIABLES = {"cycle": "Cycle", "jobs": "JobTable", "nodes": "NodeView", "plan": 
 """The arguments of a plugin's methods, with their classes."""
 FILE_KEYS = {"run_time.neighbours"}
 """The keys of files that look like a use of an internal member."""
+INTERNAL_ARGUMENTS = {
+    *("Container", "ExpectedPod", "Listers", "PodSandbox", "RuntimeContainer"),  # ksched passes them to a user's hook
+    *("EvictionOrder", "HostPort", "Manifest"),  # a public member returns them
+    *("KubeObject", "PodSelector"),  # a Pod or a mapping will do
+    *("Taint", "Then"),  # they describe a user's callback
+    "LinkQuality",  # the guide to faults refers to Etcd.disturb
+}
+"""The internal classes that a public method may require."""
 
 pytestmark = pytest.mark.slow
 
@@ -141,17 +151,71 @@ def test_the_list_has_the_shipped_plugins_and_nothing_of_the_engine() -> None:
 
 def test_every_public_class_and_function_is_in_the_python_reference() -> None:
     names = listed().keys() - plugin_classes().keys()
-    missing = {name: value_of(name) for name in names - reference_links(names).keys()}
+    missing = {name: value_of(name) for name in without_entry(names)}
     assert [name for name, value in missing.items() if inspect.isclass(value) or inspect.isfunction(value)] == []
 
 
-def names_on(page):
-    rows = [re.findall(r"`(.+?)`", line) for line in page.partition("## Members")[0].splitlines() if line[:3] == "| `"]
-    return {(module, name) for module, *names in rows for name in names}
+@cache
+def entries():
+    """Map each object of the Python reference to the text of its entry."""
+    found = re.findall(r"^### `(\S+)`(.*?)(?=^##|\Z)", "\n".join(api_pages().values()), re.MULTILINE | re.DOTALL)
+    return {pkgutil.resolve_name(name): text for name, text in found}
 
 
-def test_every_listed_name_is_on_the_page() -> None:
-    assert names_on(public_api()) == listed().keys()
+def test_every_listed_name_is_shown_with_its_import_path() -> None:
+    shown = {tuple(path.rsplit(".", 1)) for path in re.findall(r"`([\w.]+)`", "\n".join(api_pages().values()))}
+    for row in re.findall(r"^\| `.*", public_api(), re.MULTILINE):
+        module, *names = re.findall(r"`(.+?)`", row)
+        shown |= {tuple(f"{module}.{name}".rsplit(".", 1)) for name in names}
+    assert listed().keys() - shown == set()
+
+
+def test_the_python_reference_shows_every_listed_member() -> None:
+    missing = []
+    for name, members in listed().items():
+        if not members or name in plugin_classes():
+            continue
+        cls = value_of(name)
+        text = "\n".join(entries().get(base, "") for base in cls.__mro__)
+        shown = set(re.findall(r"`(\w+)", text))
+        if "Its fields are [these keys]" in text:
+            shown.update(cls.model_fields)
+        missing += [(name, member) for member in members if member not in shown]
+    assert missing == []
+
+
+def test_every_attribute_that_the_python_reference_describes_is_listed() -> None:
+    unlisted = []
+    for cls in filter(inspect.isclass, entries()):
+        section = re.search(r"^\*\*Attributes:\*\*\n\n((?:.+\n)+)", entries()[cls], re.MULTILINE)
+        if section:
+            described = set(re.findall(r"^- `(\w+)`", section[1], re.MULTILINE))
+            unlisted += [(cls.__name__, name) for name in described - public_members(cls)]
+    assert unlisted == []
+
+
+def required_classes(method):
+    """Return the names of ksched's classes in the annotations of the parameters that have no default."""
+    parameters = inspect.signature(method).parameters.values()
+    annotations = [str(parameter.annotation) for parameter in parameters if parameter.default is parameter.empty]
+    found = set()
+    for name in re.findall(r"(?<![\w.])[A-Z]\w+", " ".join(annotations)):
+        value = method.__globals__.get(name)
+        if value is None or (inspect.isclass(value) and value.__module__.startswith("ksched")):
+            found.add(name)  # a missing one is imported only for type checking
+    return found - {"None"}
+
+
+def test_no_listed_method_requires_an_argument_of_an_internal_class() -> None:
+    found = set()
+    for name, members in listed().items():
+        if name in plugin_classes():  # ksched passes the arguments of hooks
+            continue
+        for member in members:
+            method = getattr(value_of(name), member, None)
+            if inspect.isfunction(method) or inspect.ismethod(method):
+                found |= required_classes(method)
+    assert sorted(found - {name for _, name in listed()}) == sorted(INTERNAL_ARGUMENTS)
 
 
 def test_a_release_freezes_the_listed_names_and_members() -> None:
