@@ -106,7 +106,6 @@ nav:
           - api/plugin-contract.md
           - api/components.md
       - Policies:
-          - reference/gallery.md
           - reference/plugins.md
           - reference/policy-fragment.md
           - reference/scheduler-configuration.md

@@ -1,32 +1,32 @@
-"""The gallery: every policy that ships, from what its docstring says (:mod:`ksched.framework.configure.about`)."""
+"""The page of plugins: every built-in one, from its docstring (:mod:`ksched.framework.configure.about`)."""
 
 from __future__ import annotations
 
-import ast
-import inspect
-import io
 import json
-import tokenize
+import re
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
-from pathlib import Path
+from collections.abc import Mapping
 from typing import Any
 
-from markup import markdown_table
+from markup import markdown_table, plain_docstring
+from model_keys import key_tables, section_links
+from pydantic import BaseModel
 from scipy.stats import spearmanr
 
 from ksched.benchmark.suite import Suite, load_suite
+from ksched.experiments.file import ExperimentKeys
 from ksched.framework.configure.about import About, about
 from ksched.framework.configure.registry import points_of
+from ksched.runs.cluster_options import ClusterOptions
 
-_INTRODUCTION = """# Policy gallery
+_INTRODUCTION = """# Plugins
 
-The built-in policies, grouped by their directory in `plugins/ksched_plugins`. Each name links to what the policy
-does, and to its arguments. Copy the last column into a `policy` of
-an [experiment file](experiment-file.md). The directory under *measured in* has an experiment with the policy and
-its results. Claims are those of the cited source. *Lines* counts lines of code.
+These are the built-in plugins and their arguments, grouped by their directory in `plugins/ksched_plugins`.
+A claim is that of the cited source. [Benchmark scores](#benchmark-scores) compare the policies, and
+`ksched plugins list` also describes those that you have installed.
 
-Entries are generated from docstrings. `ksched plugins list` shows the same for your installed plugins."""
+As a `policy` of an [experiment file](experiment-file.md), write `{score: {NAME: 1}}` for a plugin with the extension
+point `score`, and `{plugins: [NAME]}` for any other, unless its entry gives another form."""
 
 _TITLES = {
     "backfilling": "Backfilling with reservations",
@@ -45,27 +45,70 @@ _TITLES = {
 
 THE_SCHEDULER = "kubernetes"
 """The folder of kube-scheduler's own plugins, which are not standalone policies."""
+_IN_TREE = """## In-tree kube-scheduler plugins
+
+Most of these are in the default profile; `disable: [NAME]` disables one."""
+_STRATEGIES = """## Descheduler strategies
+
+These follow kubernetes-sigs/descheduler. Enable them in the
+[cluster options](cluster-options.md#autoscalingdescheduler)."""
+_CAPTION = re.compile(r"\AThe arguments of (every queue policy|[A-Z]\w*((, | and )[A-Z]\w*)*)\.\n\n")
+"""The docstring of a plugin's arguments, if it says only whose they are."""
 
 
 def gallery(plugins: Mapping[str, type[Any]], strategies: Mapping[str, type[Any]]) -> str:
     """Render the page."""
+    links = section_links(ExperimentKeys, page="experiment-file.md")
+    links |= section_links(ClusterOptions, page="cluster-options.md")
+    printed: dict[str, list[list[str]]] = {}
+    parts = [_INTRODUCTION]
+    for heading, members in _sections(plugins, strategies).items():
+        parts.append(heading)
+        for name, cls in members.items():
+            parts += _description(name, cls)
+            arguments: type[BaseModel] | None = getattr(cls, "Args", None)
+            if arguments is None:
+                continue
+            tables = key_tables(arguments, level=4, owner=name, links=links, printed=printed)
+            parts.append(_CAPTION.sub("", tables))
+            if name in strategies:  # nearly all of them take the same selectors
+                links = section_links(arguments, owner=name) | links
+    parts += ["## Benchmark scores", *_scores_of_suite_4(), *_scores_of_suite_3(), *_scores_of_suite_2()]
+    return "\n\n".join(filter(None, parts))
+
+
+def _sections(
+    plugins: Mapping[str, type[Any]], strategies: Mapping[str, type[Any]]
+) -> dict[str, Mapping[str, type[Any]]]:
+    """Return the plugins of each section, by the text that opens it."""
     folders: dict[str, dict[str, type[Any]]] = defaultdict(dict)
     for name, cls in plugins.items():
         folders[folder_of(cls)][name] = cls
-    own = folders.pop(THE_SCHEDULER)
-    parts = [_INTRODUCTION, "## Benchmark scores", *_scores_of_suite_4(), *_scores_of_suite_3(), *_scores_of_suite_2()]
+    in_tree = folders.pop(THE_SCHEDULER)
+    sections: dict[str, Mapping[str, type[Any]]] = {}
     for folder in sorted(folders, key=lambda folder: (folder != "examples", folder)):
-        header = ["policy", "source", "claim", "measured in", "lines", "configuration"]
-        parts += [f"## {_TITLES.get(folder, folder.capitalize())}", markdown_table(header, _policies(folders[folder]))]
-    parts += [
-        "## In-tree kube-scheduler plugins",
-        "Most of these are in the default profile; `disable: [NAME]` disables one.",
-        _links(own),
-        "## Descheduler strategies",
-        "From kubernetes-sigs/descheduler; enable them in the [cluster options](cluster-options.md).",
-        _links(strategies),
-    ]
-    return "\n\n".join(parts)
+        sections[f"## {_TITLES.get(folder, folder.capitalize())}"] = folders[folder]
+    sections[_IN_TREE] = in_tree
+    sections[_STRATEGIES] = strategies
+    return sections
+
+
+def _description(name: str, cls: type[Any]) -> list[str]:
+    """Return the paragraphs about a plugin that precede its arguments."""
+    said = about(cls)
+    evidence = []
+    if said.source:
+        evidence.append(f"Source: {said.source}.")
+    if said.claimed:
+        evidence.append(f"Claim: {said.claimed.removesuffix('.')}.")
+    if said.measured:
+        evidence.append(f"Measured in {said.measured}.")
+    enabling = [f"Extension points: {', '.join(points_of(cls))}."]
+    if getattr(cls, "node_local", False):
+        enabling.append("[Node-local](../glossary.md).")
+    if usage(name, cls, said) != _usual_form(name, cls):
+        enabling.append(f"Write `{{{said.use}}}`.")
+    return [f"### {name}", said.idea, plain_docstring(said.more), " ".join(evidence), " ".join(enabling)]
 
 
 def _scores_of_suite_4() -> list[str]:
@@ -120,39 +163,12 @@ def folder_of(cls: type[Any]) -> str:
     return cls.__module__.split(".")[1]
 
 
-def _policies(plugins: Mapping[str, type[Any]]) -> Iterable[tuple[str, ...]]:
-    for name, cls in plugins.items():
-        said = about(cls)
-        named = f"`{{{usage(name, cls, said)}}}`"
-        yield (
-            f"[**{name}**](plugins.md#{name.lower()})",
-            said.source,
-            said.claimed,
-            said.measured,
-            str(lines_of(cls)),
-            named,
-        )
-
-
-def _links(plugins: Iterable[str]) -> str:
-    return ", ".join(f"[{name}](plugins.md#{name.lower()})" for name in plugins) + "."
-
-
 def usage(name: str, cls: type[Any], said: About) -> str:
     """How an experiment names the plugin, as keys of a policy."""
-    return said.use or (f"score: {{{name}: 1}}" if "score" in points_of(cls) else f"plugins: [{name}]")
+    return said.use or _usual_form(name, cls)
 
 
-def lines_of(cls: type[Any]) -> int:
-    """Lines of code in the plugin's file: without comments, docstrings and empty lines."""
-    source = Path(inspect.getfile(cls)).read_text(encoding="utf-8")
-    texts = {
-        line
-        for node in ast.walk(ast.parse(source))
-        if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant) and isinstance(node.value.value, str)
-        for line in range(node.lineno, (node.end_lineno or node.lineno) + 1)
-    }
-    silent = (tokenize.COMMENT, tokenize.NL, tokenize.NEWLINE, tokenize.INDENT, tokenize.DEDENT, tokenize.ENDMARKER)
-    tokens = tokenize.generate_tokens(io.StringIO(source).readline)
-    code = {line for token in tokens if token.type not in silent for line in range(token.start[0], token.end[0] + 1)}
-    return len(code - texts)
+def _usual_form(name: str, cls: type[Any]) -> str:
+    if "score" in points_of(cls):
+        return f"score: {{{name}: 1}}"
+    return f"plugins: [{name}]"

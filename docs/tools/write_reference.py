@@ -14,16 +14,14 @@ from typing import Any
 from command_line import command_line
 from gallery import gallery
 from markup import Row, anchor, find_repeated, join_equal_rows, markdown_table, plain_docstring
-from model_keys import key_tables, keys_page, section_links
+from model_keys import key_tables, keys_page
 from plugin_errors import plugin_errors
 from public_api import public_api
-from pydantic import BaseModel
 from python_reference import api_pages
 
 from ksched.experiments.file import ExperimentKeys
-from ksched.framework.configure.about import about
 from ksched.framework.configure.configuration import ConfigurationSpec
-from ksched.framework.configure.registry import PLUGINS, STRATEGIES, Family, find, points_of
+from ksched.framework.configure.registry import PLUGINS, STRATEGIES, Family, find
 from ksched.play.file import PlayKeys, StepKeys
 from ksched.report.data.columns import ResultColumn
 from ksched.report.data.table_schema import LISTING, RECORDED, REPORT, RUNS, TIMING, Table
@@ -59,8 +57,6 @@ _OWNER = re.compile(r"by (user|tenant|queue)\b")
 _GROUPED = re.compile(r"(.+?)(, by (?:class|user).*)?\.")
 """The values that a metric summarises, and the groups by which it does."""
 _ANY_OWNER = "by user, tenant or queue"
-_CAPTION = re.compile(r"\AThe arguments of (every queue policy|[A-Z]\w*((, | and )[A-Z]\w*)*)\.\n\n")
-"""The docstring of a plugin's arguments, if it says only whose they are."""
 
 
 def pages() -> dict[str, str]:
@@ -416,32 +412,6 @@ def shipped_plugins(family: Family = PLUGINS) -> dict[str, type[Any]]:
     return {name: find(points[name], family=family).cls for name in sorted(points)}
 
 
-def plugin_list() -> str:
-    parts = [
-        "# Plugins",
-        "The built-in plugins, by the names used in profiles and experiments, with a table of their arguments. "
-        "Those that implement deschedule or balance are descheduler strategies. "
-        "The [gallery](gallery.md) compares the policies.",
-    ]
-    strategies = shipped_plugins(STRATEGIES)
-    links = section_links(ExperimentKeys, page="experiment-file.md")
-    links |= section_links(ClusterOptions, page="cluster-options.md")
-    printed: dict[str, list[list[str]]] = {}
-    for name, cls in (shipped_plugins() | strategies).items():
-        points = ", ".join(points_of(cls))
-        kept = " [Node-local](../glossary.md)." if getattr(cls, "node_local", False) else ""
-        said = about(cls)
-        parts += [f"## {name}", said.idea, plain_docstring(said.more), f"Extension points: {points}.{kept}"]
-        arguments: type[BaseModel] | None = getattr(cls, "Args", None)
-        if arguments is None:
-            continue
-        tables = key_tables(arguments, level=3, owner=name, links=links, printed=printed)
-        parts.append(_CAPTION.sub("", tables))
-        if name in strategies:  # nearly all of them take the same selectors
-            links = section_links(arguments, owner=name) | links
-    return "\n\n".join(filter(None, parts))
-
-
 MODELS = (
     ExperimentKeys,
     PlayKeys,
@@ -460,8 +430,7 @@ MODELS = (
 PAGES: dict[str, Callable[[], str]] = {
     "commands": command_line,
     "public-api": public_api,
-    "plugins": plugin_list,
-    "gallery": lambda: gallery(shipped_plugins(), shipped_plugins(STRATEGIES)),
+    "plugins": lambda: gallery(shipped_plugins(), shipped_plugins(STRATEGIES)),
     "plugin-errors": plugin_errors,
     "metrics": metric_list,
     "experiment-file": experiment_file,

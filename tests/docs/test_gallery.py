@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 import yaml
-from gallery import THE_SCHEDULER, folder_of, lines_of, usage
+from gallery import THE_SCHEDULER, folder_of, usage
 from write_reference import shipped_plugins
 
 from ksched.framework.configure.about import About, about
@@ -93,10 +93,6 @@ def test_a_docstring_is_read_field_by_field() -> None:
         use="score: {Told: 2} Not a field: so it belongs to the line above",
         more="It does more than that.",
     )
-
-
-def test_lines_of_code_are_counted() -> None:
-    assert lines_of(POLICIES["FreeMemory"]) == 11
 
 
 def test_a_plugin_without_a_docstring_says_nothing() -> None:
