@@ -140,7 +140,7 @@ def _scores_of_suite_3() -> list[str]:
 def _scores_of_suite_2() -> list[str]:
     suite = load_suite(2).first_stage
     return [
-        "The quick stage of [suite 2](rules/suites.md#suites-1-and-2) has small, generated workloads, "
+        "The quick stage of [suite 2](rules/suites.md#suites-1-and-2) has short, generated jobs, "
         "and ranks policies differently from real traces:",
         _ranking(suite.scores(), {"score": "score"}),
     ]

@@ -162,17 +162,34 @@ def _table(rows: list[list[str]], printed: Mapping[str, list[list[str]]]) -> str
     """Render the keys of a section. Those that an earlier one in ``printed`` describes alike are only named."""
     if not rows:
         return ""
-    header = ["key", "type", "default", "meaning"]
     link, shared = find_repeated(rows, printed)
     if shared and rows == printed[link]:
         return f"It has the keys of {link}."
     if not shared:
-        return markdown_table(header, rows)
+        return _own_keys(rows)
     reference = f"It shares {', '.join(row[0] for row in shared)} with {link}"
     own = [row for row in rows if row not in shared]
     if not own:
         return f"{reference}."
-    return f"{reference}, and adds:\n\n{markdown_table(header, own)}"
+    return f"{reference}, and adds:\n\n{_own_keys(own)}"
+
+
+def _own_keys(rows: list[list[str]]) -> str:
+    """Render a table of keys. Those whose rows would only link to their own sections follow it as a list."""
+    described = []
+    sections_below = []
+    for row in rows:
+        key, kind, default, meaning = row
+        if kind.startswith("[mapping](#") and "," not in key and not default and not meaning:
+            sections_below.append(kind.replace("mapping", key, 1))
+        else:
+            described.append(row)
+    parts = []
+    if described:
+        parts.append(markdown_table(["key", "type", "default", "meaning"], described))
+    if sections_below:
+        parts.append(f"Further keys: {', '.join(sections_below)}.")
+    return "\n\n".join(parts)
 
 
 def _documented(model: type[BaseModel]) -> dict[str, FieldInfo]:
@@ -268,7 +285,7 @@ def _words(annotation: Any) -> str:
     if origin is Annotated:
         return _DURATION if any(_is_duration(mark) for mark in arguments[1:]) else _words(arguments[0])
     if origin is Literal:
-        return " or ".join(f"`{value}`" for value in arguments if value != "")
+        return _one_of([value for value in arguments if value != ""])
     if origin in (Union, types.UnionType):
         return " or ".join(dict.fromkeys(_words(a) for a in arguments if a is not type(None)))
     if origin in (tuple, list):
@@ -276,10 +293,17 @@ def _words(annotation: Any) -> str:
     if origin is dict:
         return "mapping" if arguments[1] is Any else f"mapping to {_words(arguments[1])}"
     if isinstance(annotation, type) and issubclass(annotation, enum.Enum):
-        return " or ".join(f"`{member.value}`" for member in annotation)
+        return _one_of([member.value for member in annotation])
     if _is_kubernetes(annotation):
         return f"{annotation.__name__} of Kubernetes"
     return "mapping" if isinstance(annotation, type) and issubclass(annotation, BaseModel) else str(annotation)
+
+
+def _one_of(values: list[Any]) -> str:
+    *others, last = (f"`{value}`" for value in values)
+    if not others:
+        return last
+    return f"{', '.join(others)} or {last}"
 
 
 def _default(field: FieldInfo) -> str:

@@ -19,8 +19,9 @@ from ksched.testing.contract.check import plugin_warnings
 _INTRODUCTION = """# Plugin errors
 
 `ksched plugins check` and `check_plugin` run a plugin on small synthetic clusters and report each violated rule by
-name, with the first counterexample. This page shows a faulty plugin and a fix for each message. `ksched run` and
-`ksched compare` also check your plugin files first, but continue after a violation."""
+name, with the first counterexample.
+This page shows a faulty plugin for each message, and the fix if the message lacks it.
+`ksched run` and `ksched compare` also check your plugin files first, but continue after a violation."""
 
 _WITHOUT_CLAUSE = {
     "named": (

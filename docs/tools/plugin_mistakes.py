@@ -70,7 +70,7 @@ class Typo:
 class OneNumber:
     """answers: score returned int64
 
-    Return one score per node. `max`, `sum` and `len` reduce an array to a scalar.
+    `max`, `sum` and `len` reduce an array to a scalar.
     """
 
     name = "OneNumber"
@@ -82,7 +82,7 @@ class OneNumber:
 class ListOfScores:
     """answers: score returned list
 
-    Return a NumPy array. For a DataFrame column, use `frame["score"].to_numpy()`.
+    For a DataFrame column, use `frame["score"].to_numpy()`.
     """
 
     name = "ListOfScores"
@@ -127,7 +127,7 @@ class Clock:
 class Negative:
     """in_range: expected a finite number from 0 to 100
 
-    `MinMaxNormalizer` takes negative numbers. Beside other scores, a plugin without a normaliser needs this range too.
+    Beside other scores, a plugin without a normaliser needs this range too.
     """
 
     name = "Negative"
@@ -162,7 +162,7 @@ class NoSuchResource:
 class Largest:
     """zero_nodes: zero-size array
 
-    A filter may get no nodes, although a score never does. Use `max(initial=0)`.
+    Use `max(initial=0)`.
     """
 
     name = "Largest"
@@ -187,8 +187,7 @@ class Dice:
 class FirstRow:
     """permutation: when the nodes come in another order
 
-    Break ties by a node property, such as `nodes.name_ranks`. If the order of the node table is meant, set
-    `follows_node_order = True`. The rounding errors of float32 pass. If they are too large, compute in float64.
+    The rounding errors of float32 pass this check.
     """
 
     name = "FirstRow"
@@ -311,7 +310,7 @@ class ForgetsToAdd:
 class UnreservesOnce:
     """reserve_returns: unreserve raises KeyError
 
-    `unreserve` may be called twice, and for a pod that was never reserved: `pop(pod.uid, None)`.
+    It may also be called for a pod that was never reserved. Write `pop(pod.uid, None)`.
     """
 
     name = "UnreservesOnce"
@@ -349,11 +348,7 @@ class LooseArgs(BaseModel):
 
 
 class TakesAnything:
-    """arguments: Args accept unknown keys
-
-    A typo in an experiment file would go unnoticed. Give the model
-    `model_config = ConfigDict(frozen=True, extra="forbid")`.
-    """
+    """arguments: Args accept unknown keys"""
 
     name = "TakesAnything"
     Args = LooseArgs
@@ -382,10 +377,7 @@ class KeepsAFunction:
 
 
 class RunsEverything:
-    """job_plans: cannot run as planned
-
-    `plan.run` requires that the job fits. Use `plan.start`, which returns whether it does, or `plan.fill`.
-    """
+    """job_plans: cannot run as planned"""
 
     name = "RunsEverything"
 
@@ -413,10 +405,7 @@ class AsInManifests:
 
 
 class Opposite:
-    """warning: rejects an empty node and lets a full one pass
-
-    A bare mask selects the nodes to keep. A mask with a reason, `{"no cpu is left": ...}`, selects those to reject.
-    """
+    """warning: rejects an empty node and lets a full one pass"""
 
     name = "Opposite"
 
@@ -425,10 +414,7 @@ class Opposite:
 
 
 class NeverForgets:
-    """warning: reserve remembers something
-
-    Implement `unreserve`. It is called when a reserved pod is not bound, and the pod may be reserved again later.
-    """
+    """warning: reserve remembers something"""
 
     name = "NeverForgets"
 
