@@ -30,7 +30,7 @@ PACKAGES = {
 }
 
 # These need forkserver, signals and resource limits.
-collect_ignore = ["docs/test_documents.py", "e2e/test_sweeps_that_go_wrong.py"] if sys.platform == "win32" else []
+collect_ignore = ["docs/test_documents.py", "e2e/run/test_failures.py"] if sys.platform == "win32" else []
 
 
 def pytest_addoption(parser):

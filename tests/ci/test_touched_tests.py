@@ -24,7 +24,7 @@ def selected(*paths):
         ("ksched/runs/direct/store.py", "tests/unit/runs/direct"),
         ("ksched/testing/contract/probe.py", "tests/unit/testing/contract"),
         ("ksched/cluster/scheduler/binding.py", "tests/unit/cluster/scheduler"),
-        ("ksched/cli/explain.py", "tests/e2e/test_explain_cli.py"),
+        ("ksched/cli/explain.py", "tests/e2e/explain"),
         ("ksched/cli/traces.py", "tests/unit/traces/test_traces_cli.py"),
         ("plugins/ksched_plugins/shares/drf.py", "tests/plugins/shares"),
         ("plugins/ksched_plugins/gpu/gpu_share.py", "tests/plugins/test_remedies.py"),

@@ -1,4 +1,4 @@
-"""Reading a kubeconfig. tests/e2e/test_live_credentials.py compares the resulting requests with kubectl's."""
+"""Reading a kubeconfig. tests/e2e/scheduler/test_credentials.py compares the resulting requests with kubectl's."""
 
 import json
 

@@ -1,0 +1,1 @@
+"""What ``ksched compare`` chooses: the primary metric, the rivals and the bound of slowdown."""

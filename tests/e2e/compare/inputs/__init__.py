@@ -1,0 +1,1 @@
+"""What ``ksched compare`` reads: tables, traces, manifests and the user's own cluster."""

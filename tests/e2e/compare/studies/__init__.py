@@ -1,0 +1,1 @@
+"""Whole studies with ``ksched compare``, one file for each kind of policy."""

@@ -1,0 +1,1 @@
+"""What ``ksched compare`` prints."""

@@ -1,0 +1,1 @@
+"""The commands, experiment files, ``evaluate``, ``tune``, ``Objective`` and the gym agree."""

@@ -1,0 +1,1 @@
+"""``ksched explain``, ``diff`` and ``life``."""

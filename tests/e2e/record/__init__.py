@@ -1,0 +1,1 @@
+"""``ksched record`` and ``ksched snapshot``."""

@@ -1,0 +1,1 @@
+"""``ksched report`` and ``ksched results``."""

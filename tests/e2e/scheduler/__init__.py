@@ -1,0 +1,1 @@
+"""``ksched scheduler`` and ``ksched extender``, mostly against a real control plane."""
