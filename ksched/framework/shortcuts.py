@@ -22,7 +22,6 @@ class Shortcut(Enum):
     SIGNATURE_CACHE = "signature-cache"
     BULK_RETRIES = "bulk-retries"
     SHORTAGES = "shortages"
-    OMITTED_WRITES = "omitted-writes"
     SKIPPED_PLANS = "skipped-plans"
 
     def is_on(self) -> bool:

@@ -180,10 +180,6 @@ class Feature(Generic[OptionsT]):
         """Return why a run cannot take the table loop, where no pod passes the ledger or the pod log; else None."""
         return f"the run has {self.name.replace('_', ' ')}"
 
-    def observes_writes(self) -> str | None:
-        """Return why results could depend on how many writes an otherwise ideal control plane gets; else None."""
-        return None
-
     def needs_proxies(self) -> bool:
         """Return whether the cluster has to keep endpoints and run kube-proxies."""
         return False

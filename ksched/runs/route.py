@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TypeVar
 
-from ksched.runs.direct.omitted import LeavesTableLoop, NeedsFullModel, OmittedFieldRead, watching_for_handovers
+from ksched.runs.direct.omitted import LeavesTableLoop, NeedsFullModel, watching_for_handovers
 
 T = TypeVar("T")
 NOT_TRIED = "the caller does not use it"
@@ -15,19 +15,17 @@ NOT_TRIED = "the caller does not use it"
 
 @dataclass
 class ReplayRoute:
-    """The table loop, then the rest of the direct path, and then the full model, at first without needless writes.
+    """The table loop, then the rest of the direct path, and then the full model.
 
     Each attribute is None while a shortcut is open to the run, and otherwise the reason why it is not.
 
     Attributes:
         not_looped: Why it cannot take the table loop.
         not_direct: Why it cannot take the direct path.
-        observer: Why the full model has to make every write.
     """
 
     not_looped: str | None = NOT_TRIED
     not_direct: str | None = None
-    observer: str | None = NOT_TRIED
 
     def follow(self, action: Callable[[], T], restart: Callable[[], object] = lambda: None) -> T:
         """Return the result of an action on the run. Whenever that leaves its route, ``restart`` and repeat it."""
@@ -47,9 +45,5 @@ class ReplayRoute:
             self.not_looped = str(reason)
         elif self.not_direct is None:
             self.not_direct = str(reason)
-            if isinstance(reason, OmittedFieldRead):  # the field is right only if no write is left out
-                self.observer = self.observer or str(reason)
-        elif self.observer is None:
-            self.observer = str(reason)
         else:
             raise reason

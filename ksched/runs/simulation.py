@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -55,7 +55,6 @@ from ksched.runs.route import ReplayRoute
 from ksched.runs.run_spec import Progress, RunOutput, RunSpec
 from ksched.runs.slowness import slowness_warnings
 from ksched.runs.source import Source, expected_pods, release_trace, setup_source, shapes, trace_of
-from ksched.runs.unobserved import message_observers, omitting_refreshes
 from ksched.sim.event_log import logged_kernel
 from ksched.sim.kernel import Kernel
 from ksched.tables.known_names import KnownNames
@@ -116,15 +115,12 @@ def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, log: Pat
     """Take the fastest route that the run allows."""
     logged = None if log is None else "the kernel's events are logged"
     profiled = "the plugins are profiled" if profile_plugins else None
-    route = ReplayRoute(not_looped=profiled, not_direct=logged, observer=logged)
+    route = ReplayRoute(not_looped=profiled, not_direct=logged)
 
     def attempt() -> RunOutput:
         with _fresh_setup(spec) as setup, logged_kernel(log) as kernel:
-            route.observer = route.observer or next(message_observers(setup), None)
             simulation = Simulation.on(route, spec, setup, progress=progress, kernel=kernel)
-            is_unobserved = route.not_direct is not None and route.observer is None
-            with omitting_refreshes(simulation.cluster) if is_unobserved else nullcontext():
-                return _complete(simulation, profile_plugins, route.observer)
+            return _complete(simulation, profile_plugins, route.not_direct)
 
     with rare_collections():
         output = route.follow(attempt)
@@ -174,7 +170,7 @@ def setup_of(spec: RunSpec, like: Setup | None = None) -> Setup:
 
 
 def _complete(
-    simulation: Simulation, profile_plugins: bool, observer: str | None, *, can_repeat: bool = True
+    simulation: Simulation, profile_plugins: bool, not_direct: str | None, *, can_repeat: bool = True
 ) -> RunOutput:
     pa.default_memory_pool().release_unused()  # setup buffers are a third of a long trace's memory
     meters = [Meter(framework) for framework in simulation.scheduler.frameworks.values()] if profile_plugins else []
@@ -194,7 +190,7 @@ def _complete(
     simulation.check_resource_names()
     warnings = simulation.warnings()
     if not meters:
-        warnings += of_kind("slow-run", slowness_warnings(simulation.cluster, simulation.pods, observer), Rank.MINOR)
+        warnings += of_kind("slow-run", slowness_warnings(simulation.cluster, simulation.pods, not_direct), Rank.MINOR)
     timing = {"plugins": [row for meter in meters for row in meter.rows()]} if meters else {}
     job_levels = [scheduler.jobs for scheduler in simulation.cluster.schedulers if scheduler.jobs is not None]
     was_outranked = any(level.planner.was_outranked or level.planner.store.queue.was_outranked for level in job_levels)

@@ -70,7 +70,7 @@ def compare(scenario, folder):
         return sweep.results.finished[0], {p.name: p.read_bytes() for p in (folder / name).glob("runs/*/*.parquet")}
 
     with patch.object(drivers, "SAMPLES", 20), patch.object(decision_log, "ROWS", 200):
-        with patch.dict(os.environ, KSCHED_PLAIN="bulk-retries,omitted-writes"):
+        with patch.dict(os.environ, KSCHED_PLAIN="bulk-retries"):
             _, expected = run("single")
         with (
             patch.object(bulk_retries, "_BATCH", 7),

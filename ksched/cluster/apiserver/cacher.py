@@ -14,7 +14,6 @@ from typing import Any
 from ksched.cluster.apiserver.errors import ApiError, gone
 from ksched.cluster.apiserver.selection import Selection
 from ksched.cluster.etcd.ops import KeyValue, WatchBatch
-from ksched.objects import KubeObject
 from ksched.objects.machinery.kind import FieldGetter, Kind
 from ksched.sim.kernel import SECOND, Kernel
 
@@ -186,12 +185,6 @@ class Cacher:
         self._forgotten = max(self._forgotten, min(revision, self.revision))
 
     # -- etcd's watch -----------------------------------------------------------------------------------------
-
-    def clients_watching(self, obj: KubeObject) -> int:
-        """Count the watches of clients that an update of an object would reach."""
-        indexed = self._by_index.get(self._index_of(obj) or "", {})
-        watchers = (*self._everyone.values(), *indexed.values())
-        return sum(not watcher.outlasts_gaps and watcher.selection.matches(obj) for watcher in watchers)
 
     def receive(self, batch: WatchBatch) -> None:
         """Apply one revision's changes and send them to the watchers."""

@@ -44,12 +44,6 @@ class Load:
         del self._write_ns[:]
         return taken
 
-    def add_scheduler_writes(self, writes: int, watches: int) -> None:
-        """Count writes that took no time, each of which reached so many watches."""
-        self._counts[_COMPONENTS["kube-scheduler"]] += writes
-        self._counts[_EVENTS] += writes * watches
-        self._write_ns.extend([0] * writes)
-
     def counted(self, verbs: Any, user: str) -> Any:
         """Wrap the api-server's verbs to count each call as a request of this user."""
         name = next((name for prefix, name in _COMPONENTS.items() if user.startswith(prefix)), _OTHERS)

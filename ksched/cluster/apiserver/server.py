@@ -210,11 +210,6 @@ class ApiServer:
         """Send every change after ``revision``. Raises ApiError 410 if it has left the watch cache."""
         return self._cacher(cls).watch(selection, revision, send)
 
-    def count_scheduler_writes(self, example: KubeObject, writes: int) -> None:
-        """Add the load of updates, to objects like this one, that the scheduler has omitted."""
-        assert self.load is not None
-        self.load.add_scheduler_writes(writes, self._cacher(type(example)).clients_watching(example))
-
     def observe(
         self, cls: type[KubeObject], send: Callable[[WatchEvent], object], selection: Selection | None = None
     ) -> None:

@@ -97,8 +97,6 @@ class ApiServerPort(ClusterPort):
 
     def __init__(self, client: Client) -> None:
         self._connection = self._client = client
-        self.not_scheduled = NOT_SCHEDULED
-        """The condition of a waiting pod, without its reason and message."""
         self._informers: list[Informer[Any]] = []
         self._writes: WeakValueDictionary[str, _StatusWrites] = WeakValueDictionary()
         """By uid, while a write is in flight."""
@@ -156,7 +154,7 @@ class ApiServerPort(ClusterPort):
     def report_unschedulable(
         self, pod: PodView, reason: str, message: str, nominated: str | None, done: Done | None = None
     ) -> None:
-        self._write_status(pod, self.not_scheduled.replaced(reason=reason, message=message), nominated, done)
+        self._write_status(pod, NOT_SCHEDULED.replaced(reason=reason, message=message), nominated, done)
 
     def _write_status(
         self, pod: PodView, condition: Condition | None, nominated: str | None, done: Done | None = None

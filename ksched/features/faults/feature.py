@@ -50,13 +50,6 @@ class FaultsFeature(Feature[FaultsOptions]):
                 return f"the fault {entry.kind} of the control plane"
         return None
 
-    def observes_writes(self) -> str | None:
-        # A client that was cut off catches up on the writes in between, whereas a node that crashed starts afresh.
-        for fault in (*self.options.schedule, *self.options.rates):
-            if fault.node_crash is None and fault.slow_registry is None:
-                return "a fault affects the control plane or its clients"
-        return None
-
     def needs_full_model(self) -> str | None:
         return "a fault is not the crash of a node that comes back" if self.options.study_control_plane else None
 

@@ -133,7 +133,7 @@ class TrafficFeature(Feature[TrafficOptions]):
         return reason
 
     def _why_proxies_by_options(self) -> str | None:
-        from ksched.runs.direct.cluster import COMPONENTS, changed_options
+        from ksched.runs.direct.cluster import changed_options
 
         if self.setup.options.proxy.enabled:
             return "cluster.proxy.enabled is set"
@@ -141,7 +141,7 @@ class TrafficFeature(Feature[TrafficOptions]):
             return "failures leave stale endpoints"
         if self.options.service.get("sessionAffinity") == "ClientIP":
             return _STICKY
-        return next(changed_options(self.setup, COMPONENTS), None)
+        return next(changed_options(self.setup), None)
 
     def needs_full_model(self) -> str | None:
         return self._why_proxies()

@@ -69,8 +69,6 @@ class QueuedPod:
     """Whether the cause of the latest failure may pass with time alone."""
     contended = False
     """Whether that attempt timed out in Permit or met reservations of other pods, which may end without an event."""
-    reported = 0
-    """The hash of the failure message in its status."""
     signed: tuple[int, PodView] | None = None
     """Its kind after the latest attempt that gave it a retry signature, and the pod as it was then."""
 
@@ -201,13 +199,14 @@ class Members(RowStore):
     record: Int64Array
     """The recorder's number for the pod."""
     reported: Int64Array
+    """The hash of the failure message in its status."""
     is_unsigned: Int64Array
     """Whether its signature was discarded."""
     first_seen: Int64Array
     listed: Int64Array
     """Its slot in the latest :meth:`listing`; NO_SLOT if it is new or has been updated since."""
 
-    _ATTRIBUTES = ("attempts", "rejections", "errors", "cycle", "failed_in", "unchanged_since", "contended", "reported")
+    _ATTRIBUTES = ("attempts", "rejections", "errors", "cycle", "failed_in", "unchanged_since", "contended")
 
     def __init__(self) -> None:
         super().__init__()

@@ -8,7 +8,7 @@ from contextvars import ContextVar
 from functools import cache
 from typing import Any, NoReturn, TypeVar
 
-from ksched.objects import Condition, ObjectMeta, Pod, ReplicaSet
+from ksched.objects import ObjectMeta, Pod, ReplicaSet
 from ksched.objects.core.pod import PodStatus
 from ksched.objects.machinery.base import KubeModel, camel, copy_as, values_of
 
@@ -22,7 +22,6 @@ _OMITTED: dict[type[KubeModel], tuple[str, Iterable[str]]] = {
     PodStatus: ("a pod's status.", PodStatus.model_fields.keys() - _KEPT_STATUS),
     ObjectMeta: ("metadata.", ("resource_version",)),
     ReplicaSet: ("a ReplicaSet's ", ("status",)),
-    Condition: ("the scheduler's ", ("message",)),
 }
 _handovers: ContextVar[list[NeedsFullModel]] = ContextVar("handovers")
 
@@ -32,10 +31,6 @@ class NeedsFullModel(BaseException):
 
     It passes through plugins, so it is no ``Exception``.
     """
-
-
-class OmittedFieldRead(NeedsFullModel):
-    """A plugin has read a field that is right only if the full model makes all writes."""
 
 
 class LeavesTableLoop(NeedsFullModel):
@@ -51,17 +46,6 @@ def hand_over(reason: str, kind: type[NeedsFullModel] = NeedsFullModel) -> NoRet
 def leave_table_loop(reason: str) -> NoReturn:
     """Start the run again outside the table loop."""
     hand_over(reason, LeavesTableLoop)
-
-
-def field_title(model: type[KubeModel], name: str) -> str:
-    """Name an omitted field for a message."""
-    prefix, _ = _OMITTED[model]
-    return prefix + camel(name)
-
-
-def report_read(field: str) -> NoReturn:
-    """Hand over because a plugin has read an omitted field."""
-    hand_over(f"a plugin reads {field}", OmittedFieldRead)
 
 
 @contextmanager
@@ -100,16 +84,14 @@ def _guarded_class(cls: Any) -> Any:
     prefix, omitted = _OMITTED[cls]
 
     def reporting(what: str) -> property:
-        return property(lambda self: report_read(what))
+        return property(lambda self: hand_over(f"a plugin reads {what}"))
 
     def replaced(self: Any, **changes: Any) -> Any:
         return copy_as(derived, self, changes)
 
     derived = type(cls.__name__, (cls,), {"__module__": cls.__module__, "__slots__": (), "replaced": replaced})
     for name in omitted:
-        setattr(derived, name, reporting(field_title(cls, name)))
-    if cls is Condition:  # the api-server compares them in each status update
-        derived.__eq__ = lambda self, other: isinstance(other, cls) and values_of(self) == values_of(other)  # type: ignore[method-assign,assignment,misc]
+        setattr(derived, name, reporting(prefix + camel(name)))
     # Serialization, comparison, copying and vars() all go through __dict__, which cannot be set on a finished class.
     whole = type("Whole", (), {"__slots__": (), "__dict__": reporting(f"all of {prefix}*")})
     derived.__bases__ = (whole, cls)

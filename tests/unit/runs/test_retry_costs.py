@@ -10,9 +10,7 @@ import ksched
 from ksched import Framework
 from ksched.cluster.controllers.jobs.job import JobController
 from ksched.cluster.scheduler import shortages
-from ksched.cluster.scheduler.api_port import ApiServerPort
 from ksched.framework import Status
-from ksched.objects import ObjectMeta
 from ksched.runs import drivers, slowness
 
 JOBS = 40
@@ -126,10 +124,8 @@ def test_hooks_that_every_attempt_reaches_are_called_each_time(policy, successes
 
 
 @pytest.mark.slow
-def test_unobserved_messages_are_written_once_but_count_as_load():
-    with counting(ApiServerPort, "report_unschedulable") as writes:
-        result = replay(EveryThirdCall, **CRASH)
-    assert writes.call_count <= len(result.table("pods"))
+def test_bulk_retries_keep_the_load_of_the_control_plane():
+    result = replay(EveryThirdCall, **CRASH)
     assert_same(result, replay(EveryThirdCall, **CRASH, **PLAIN), "control_plane")
 
 
@@ -157,7 +153,6 @@ def test_a_descheduling_strategy_that_could_tell_sees_all_writes():
     result = replay(autoscaling=autoscaling)
     assert len(result.table("pods")) > JOBS
     assert_same(result, replay(autoscaling=autoscaling, **PLAIN))
-    assert "resource_version" not in vars(ObjectMeta)
 
 
 @pytest.mark.slow
