@@ -476,7 +476,6 @@ class Framework(BindingCycle):
         decision.evaluated = decision.nodes
         if choice.nodes_by_verdict is not None:
             self._record_verdicts(decision, choice.nodes_by_verdict)
-        # The totals may include rejected nodes, which must not be listed among the best.
         top = min(top, decision.feasible)
         scored = choice.scored
         place = choice.row if len(scored.rows) == self.table.n else int(scored.rows.searchsorted(choice.row))

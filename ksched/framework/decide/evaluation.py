@@ -215,7 +215,6 @@ class Placed:
     evaluation: Evaluation
     row: int
     scored: Scored
-    """It may include rejected nodes, whose totals are minus infinity."""
     best: NodeRows
     """The positions in ``scored`` of the highest total."""
     nodes_by_verdict: Mapping[int, int] | None = None

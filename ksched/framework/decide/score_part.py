@@ -60,11 +60,6 @@ class ScorePart:
         self._latest: tuple[IntArray, AnyArray] | None = None
         """Rows and scores that are not yet in ``_kept``. Often all change again before one is looked up there."""
 
-    @property
-    def is_normalised(self) -> bool:
-        """Whether a node's score may depend on the raw scores of other nodes."""
-        return self._normalizer is not None or self._normalizes_itself
-
     def refresh(self, changed: NodeRows | None, rows: IntArray) -> bool:
         """Bring the scores of ``rows``, all that pass the filters, up to date.
 
