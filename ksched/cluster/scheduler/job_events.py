@@ -42,8 +42,8 @@ class JobEvents:
         self._without_claims: dict[str, PodView] = {}
         """By uid, the pending pods that join a job once their claims show how many GPUs they need."""
 
-    def add(self, pod: PodView, *others: PodView) -> bool:
-        """Take charge of new pods of one spec, unless they have scheduling gates or a profile without job policies."""
+    def add(self, pod: PodView) -> bool:
+        """Take charge of a new pod, unless it has scheduling gates or a profile without job policies."""
         spec = pod.info.spec
         if pod.info.scheduler_name not in self._profiles or spec.scheduling_gates:
             return False
@@ -58,12 +58,7 @@ class JobEvents:
             if job is None:  # the start that it was created for has been cancelled
                 operator.delete(pod)
                 return True
-        if pod.gang is not None:
-            job = self._store.add((pod, *others), self._kernel.now, job)
-        else:
-            job = self._store.add((pod,), self._kernel.now, job)
-            for other in others:
-                self.add(other)
+        job = self._store.add(pod, self._kernel.now, job)
         if spec.node_name:
             job.nodes[pod.uid] = spec.node_name
             self._trigger.replan()

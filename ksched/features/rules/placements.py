@@ -6,7 +6,7 @@ between schedulers is therefore never blamed on the policy.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from functools import cache, partial
 
@@ -53,10 +53,9 @@ class ViolationLog:
             if checks := _checks(setup, scheduler):
                 scheduler.cache.table.on_reserve = partial(self._reserved, checks)
 
-    def _added(self, pods: Sequence[PodView]) -> None:
-        for pod in pods:
-            if pod.gang is not None and (number := self._pods.row(pod.uid)) is not None:
-                self._gangs.setdefault(pod.start_unit, {})[number] = pod
+    def _added(self, pod: PodView) -> None:
+        if pod.gang is not None and (number := self._pods.row(pod.uid)) is not None:
+            self._gangs.setdefault(pod.start_unit, {})[number] = pod
 
     def _reserved(self, checks: Mapping[str, Check], pod: PodView, row: int, devices: Devices) -> None:
         number = self._pods.row(pod.uid)

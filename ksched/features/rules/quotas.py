@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Protocol, cast
 
 import pyarrow as pa
@@ -53,10 +53,9 @@ class QuotaLog:
         self._queues: dict[str, str | None] = {}
         pods.on_add.append(self._added)
 
-    def _added(self, pods: Sequence[PodView]) -> None:
-        for pod in pods:
-            if pod.job not in self._queues:
-                self._queues[pod.job] = self._model.queue_of(pod)
+    def _added(self, pod: PodView) -> None:
+        if pod.job not in self._queues:
+            self._queues[pod.job] = self._model.queue_of(pod)
 
     def tables(self) -> dict[str, pa.Table]:
         """Build both tables."""

@@ -90,9 +90,9 @@ class PlacedSpeeds:
         self._knows_node_speeds = knows_node_speeds
         self._pods: dict[tuple[str, int], Pod] = {}
 
-    def add(self, pods: Sequence[PodView]) -> None:
-        """Note pods that were created."""
-        self._pods.update(((pod.job, pod.index), pod.pod) for pod in pods)
+    def add(self, pod: PodView) -> None:
+        """Note a pod that was created."""
+        self._pods[pod.job, pod.index] = pod.pod
 
     def speeds(self, pods: pa.Table, nodes: Mapping[str, Node]) -> Speeds:
         """Return the lasting speeds of some pods, which have a ``job``, an ``index`` and a ``node``."""

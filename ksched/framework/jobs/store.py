@@ -200,9 +200,8 @@ class JobStore:
         self._blank_is_zero = False
         """Whether "" has the code 0 in every text column, so that a new row is right for a job without labels."""
 
-    def add(self, pods: Sequence[PodView], now: int, job: Job | None = None) -> Job:
-        """Add a pod, or pods of one gang, to their job, which a replacement shares with the pod it replaces."""
-        pod = pods[0]
+    def add(self, pod: PodView, now: int, job: Job | None = None) -> Job:
+        """Add a pod to its job, which a replacement shares with the pod it replaces."""
         if job is None and self._expecting:
             job = self._replaced_by(pod)
         if job is None:
@@ -217,11 +216,10 @@ class JobStore:
             self.has_workers = True
         if job.replacement_key is not None:
             self._stop_expecting(job)
-        for pod in pods:
-            job.pods[pod.uid] = pod
-            self.by_pod[pod.uid] = job
-            if job.required_labels:
-                self.capacity.required_labels[pod.uid] = job.required_labels
+        job.pods[pod.uid] = pod
+        self.by_pod[pod.uid] = job
+        if job.required_labels:
+            self.capacity.required_labels[pod.uid] = job.required_labels
         job.row.reported = -1
         self.dirty[job] = None
         return job
@@ -251,7 +249,7 @@ class JobStore:
         """Return a pod to its job after all. It gets a new job if another replica has taken its place."""
         if job.state is GONE or (job.pods and pod.gang is None):
             job = self._create((pod.uid, self.next_id), pod, now)
-        self.add([pod], now, job)
+        self.add(pod, now, job)
         job.nodes[pod.uid] = node
         if not pod.node_name:  # its binding is still under way
             job.queued[pod.uid] = None

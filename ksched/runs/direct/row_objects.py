@@ -61,13 +61,13 @@ class RowObjects:
             shared = known.get(common) or self._admit(template.replaced(spec=common), arrival)
             if type(shared) is Admitted:
                 own = with_amounts(shared.info.spec, spec.containers[0].resources)
-                admitted = Admitted(shared.pod, compile_spec(own), compile_spec(spec))
+                admitted = Admitted(shared.pod, compile_spec(own))
         elif not (spec.scheduling_group or spec.workload_ref):
             pod = template.bare_pod(arrival.workload, 0) if template.is_bare else self._jobs.blank(template)
             with suppress(ApiError):  # the store reports it
                 pod = self._admission.admit(pod, pod.metadata.replaced(name=arrival.workload, generation=1))
                 if self._admission.ignores_metadata(spec):
-                    admitted = Admitted(guarded_pod(pod), compile_spec(pod.spec), compile_spec(spec))
+                    admitted = Admitted(guarded_pod(pod), compile_spec(pod.spec))
         return known.put(spec, admitted or False)
 
     def build(self, row: PodRow) -> Pod:

@@ -36,7 +36,6 @@ class Books:
         self.end = RunEnd(
             cluster, cluster.features, self.ledger, stop, horizon=horizon, last_node_change=last_node_change
         )
-        self._kernel = cluster.kernel
         self._features = cluster.features
 
     def take_counted_pods(self, route: CountedPods) -> None:

@@ -129,10 +129,6 @@ class WorkProgress:
         run.left = run_ns - run.done + run.restart
         return run.left
 
-    def restore(self, work: Work, saved: int, overhead: int) -> None:
-        """Take over the ``saved`` work of a replica that was suspended, and the ``overhead`` of its next start."""
-        self._saved[work], self._resume_overheads[work] = saved, overhead
-
     def head_start(self, pod: Pod, work: Work) -> int:
         """Return the saved work that a pod begins with, less the overhead of its start (ns)."""
         run = self._runs.get(pod.metadata.uid or "")

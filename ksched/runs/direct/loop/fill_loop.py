@@ -39,7 +39,7 @@ class FillLoop(Inflate):
         """Create a pod, and bind or delete it."""
         now_us = self.kernel.now // 1000
         pod = self._pod_of(arrival)
-        self.recorder.pods.add([pod], now_us)
+        self.recorder.pods.add(pod, now_us)
         choice = self._placer.choose(pod)
         if isinstance(choice, Rejected):
             decision = explained(self._framework, choice, self.recorder)

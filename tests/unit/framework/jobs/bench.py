@@ -33,7 +33,7 @@ class Bench:
     def submit(self, *pods):
         """Add pods, which run if they name a node, and return the job of the last."""
         for pod in map(PodView, pods):
-            job = self.store.add([pod], self.now)
+            job = self.store.add(pod, self.now)
             if pod.spec.node_name:
                 self.bind(job, pod, pod.spec.node_name)
         return job

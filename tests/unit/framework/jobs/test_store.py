@@ -125,11 +125,13 @@ def test_a_gang_completes_only_if_each_lost_pod_has_been_replaced(replaced, comp
         return PodView(pod(name, annotations={"ksched.dev/gang": "a", INDEX: str(index)}))
 
     bench = logging_bench()
-    bench.store.add(pods := [member(f"a{index}", index) for index in range(3)], 0)
+    pods = [member(f"a{index}", index) for index in range(3)]
+    for view in pods:
+        bench.store.add(view, 0)
     for lost in pods[:2]:
         bench.remove(lost.uid, interrupted=True)
     for index in replaced:
-        bench.store.add([new := member("new", index)], 0)
+        bench.store.add(new := member("new", index), 0)
         bench.remove(new.uid, interrupted=False, succeeded=True)
     bench.remove(pods[2].uid, interrupted=False, succeeded=True)
     assert bench.jobs().completed.pods.tolist() == completed
@@ -317,7 +319,7 @@ def test_workers_add_to_the_size_and_the_speed_but_not_to_the_submitted_pods():
     assert (plan.start(0, 6), plan.changes[0].stops, plan.room(0).tolist()) == (True, True, [10])
     assert not bench.store.has_workers
     for name in "xy":
-        bench.store.add([worker := PodView(pod(name, annotations={WORKER_OF: "0"}))], bench.now, job)
+        bench.store.add(worker := PodView(pod(name, annotations={WORKER_OF: "0"})), bench.now, job)
         bench.bind(job, worker, "n0")
     bench.wait(4)
     found = values(bench.jobs(), "size", "pods", "ran_s", "done_s", "service")
