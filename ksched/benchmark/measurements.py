@@ -59,9 +59,9 @@ class Measurements:
             return True
         return self._gap(policy, other) is not None
 
-    def violation(self, policy: str, other: str = DEFAULT) -> Violation | None:
-        """Return how a policy broke a rule that another kept, if it did."""
-        gap = self._gap(policy, other)
+    def violation(self, policy: str) -> Violation | None:
+        """Return how a policy broke a rule that the default profile kept, if it did."""
+        gap = self._gap(policy, DEFAULT)
         return gap if isinstance(gap, Violation) else None
 
     def mean(self, policy: str) -> float:

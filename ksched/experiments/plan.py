@@ -37,7 +37,6 @@ from ksched.experiments.file import SEED, AxisValue, Choice, Experiment
 from ksched.experiments.identity import canonical_json, canonical_policy, installed_ksched, run_id, run_identity
 from ksched.experiments.reuse import apart_from_copies
 from ksched.experiments.size_axis import with_size_axis
-from ksched.experiments.workloads import TraceFragment as TraceFragment
 from ksched.experiments.workloads import TraceSummary, Workloads
 from ksched.framework import SchedulerConfiguration, TieBreak
 from ksched.framework.configure.private_copy import is_isolating, own_copy

@@ -10,7 +10,7 @@ Where to change what:
 from ksched.objects.core.defaulting import default_pod_spec, default_template_spec, image_pull_policy
 from ksched.objects.core.tolerations import find_untolerated, tolerates
 from ksched.objects.core.volumes import PersistentVolumeClaimSpec, Volume
-from ksched.objects.gpu import GpuRequest, NodeDevices, device_indices, format_indices, gpu_request, node_devices
+from ksched.objects.gpu import GpuRequest, NodeDevices, device_indices, gpu_request, node_devices
 from ksched.objects.kinds import *
 from ksched.objects.kinds import KINDS, default, validate
 from ksched.objects.machinery.base import IdentityCache, KubeModel
@@ -61,7 +61,6 @@ __all__ = [
     "default_template_spec",
     "device_indices",
     "find_untolerated",
-    "format_indices",
     "gpu_request",
     "image_pull_policy",
     "is_sidecar",

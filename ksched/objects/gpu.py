@@ -9,7 +9,7 @@ none of them.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final
@@ -172,11 +172,6 @@ def parse_indices(text: str, *, where: str | None = None) -> tuple[int, ...]:
     if len(set(indices)) != len(indices):
         raise InputError(f"{text!r} names a device twice", where=where)
     return tuple(indices)
-
-
-def format_indices(indices: Iterable[int]) -> str:
-    """Return the annotation text for these devices: ``(3, 0)`` is ``"0-3"``."""
-    return _in_order(tuple(indices))
 
 
 def device_annotations(indices: Sequence[int] | None) -> dict[str, str]:

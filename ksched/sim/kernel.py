@@ -17,7 +17,6 @@ from ksched.units import HOUR as HOUR
 from ksched.units import MICROSECOND as MICROSECOND
 from ksched.units import MILLISECOND as MILLISECOND
 from ksched.units import MINUTE as MINUTE
-from ksched.units import NANOSECOND as NANOSECOND
 from ksched.units import SECOND as SECOND
 
 # A heap that is mostly cancelled timers is rebuilt; below this size it is not worth the trouble.

@@ -68,11 +68,10 @@ class _Change(WatchEvent):
 class Watcher:
     """One client's watch. ``notice`` sends a change if the watch selects the object, before or after it."""
 
-    __slots__ = ("by_index_alone", "id", "index_value", "notice", "outlasts_gaps", "selection", "send")
+    __slots__ = ("by_index_alone", "id", "index_value", "notice", "outlasts_gaps", "send")
 
     def __init__(self, watcher_id: int, selection: Selection, send: Callable[[WatchEvent], object]) -> None:
         self.id = watcher_id
-        self.selection = selection
         self.send = send
         self.notice: Callable[[_Change], object] = send if selection.everything else _selective(selection, send)
         self.index_value: str | None = None

@@ -110,10 +110,6 @@ class NodePower:
             watts[these] += self.gpu(model).watts(busy[these], devices[these])
         return watts
 
-    def machine(self, node: str) -> MachinePower:
-        """The curve of a node without its GPUs."""
-        return self._machines[_first_fitting(self._patterns, node)]
-
     def gpu(self, model: str) -> GpuPower:
         """The curve of a GPU model; of :data:`UNKNOWN_GPU` where there is none."""
         return GpuPower(self._gpu_curve(model) or published()["gpus"][UNKNOWN_GPU])

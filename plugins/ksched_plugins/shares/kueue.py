@@ -47,7 +47,6 @@ class Kueue:
     restricts_nodes = True
 
     def __init__(self, args: KueueArgs) -> None:
-        self._args = args
         objects = KueueObjects(args)
         shared = {name: spec.resource_groups for name, spec in objects.cohorts.items()}
         from_manifests = objects.cluster_queues.keys() - args.cluster_queues.keys()

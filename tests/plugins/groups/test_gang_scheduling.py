@@ -56,7 +56,7 @@ def test_a_gang_starts_once_there_are_enough_pods_and_says_so(kubernetes: str) -
     made.apply([gang_of("pg", 3), *members("p1", "p2")])
     made.run(10 * MINUTE)
     assert placed(made) == set()
-    assert [pod.name for pod in made.scheduler.queue.gated()] == ["p1", "p2"]
+    assert [queued.pod.name for place, queued in made.scheduler.queue.waiting() if place == "gated"] == ["p1", "p2"]
     made.apply(member("p3"))
     made.run(made.kernel.now)
     assert placed(made) == {"p1", "p2", "p3"}

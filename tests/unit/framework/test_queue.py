@@ -38,6 +38,10 @@ def queue(**options: int) -> SchedulingQueue:
     )
 
 
+def active(q):
+    return [queued.pod for place, queued in q.waiting() if place == "active"]
+
+
 def names(pods: list[PodView]) -> list[str]:
     return [pod.name for pod in pods]
 
@@ -86,7 +90,7 @@ def test_the_active_queue_is_ordered(sentence: str, pods: list, order: list[str]
     q = queue()
     for name, priority, now in pods:
         q.add(pod(name, priority=priority), now)
-    assert names(q.active()) == order
+    assert names(active(q)) == order
     assert drain(q) == order
     assert q.pop() is None
 
@@ -156,7 +160,7 @@ def test_a_pod_keeps_its_place_in_time_through_back_off() -> None:
     fail(q, 100)
     q.add(pod("later"), 200)
     q.flush(2 * SECOND)
-    assert names(q.active()) == ["p", "later"]
+    assert names(active(q)) == ["p", "later"]
 
 
 # -- events -------------------------------------------------------------------------------------------------------
@@ -355,9 +359,9 @@ def test_an_update_of_an_active_pod_puts_it_where_it_now_belongs() -> None:
     for name in "abc":
         q.add(pod(name), 0)
     q.update(pod("c", priority=9), 1, may_help=True)
-    assert names(q.active()) == ["c", "a", "b"]
+    assert names(active(q)) == ["c", "a", "b"]
     q.update(pod("a", labels={"new": "yes"}), 2, may_help=True)
-    assert names(q.active()) == ["c", "a", "b"], "the same key keeps its place"
+    assert names(active(q)) == ["c", "a", "b"], "the same key keeps its place"
     assert drain(q) == ["c", "a", "b"]
 
 
@@ -465,7 +469,7 @@ def test_a_pod_that_left_the_queue_and_came_back_leaves_it_once() -> None:
         q.delete("default/a")
         q.add(pod("a"), now)
     q.update(pod("a", priority=1), 4, may_help=True)
-    assert names(q.active()) == ["a", "b"]
+    assert names(active(q)) == ["a", "b"]
     assert drain(q) == ["a", "b"]
 
 
@@ -478,7 +482,7 @@ def test_activation_moves_waiting_pods_at_once_and_keeps_their_age() -> None:
     q.add(pod("c"), 1)
     q.activate(["default/b", "default/a", "default/c", "ghost"])
     assert where(q) == {"a": "active", "b": "active", "c": "active"}
-    assert names(q.active())[2] == "c"
+    assert names(active(q))[2] == "c"
 
 
 def test_a_pod_gated_again_after_back_off_is_not_scheduled() -> None:

@@ -3,7 +3,7 @@
 import pytest
 
 from ksched.errors import InputError
-from ksched.objects import GpuRequest, NodeDevices, device_indices, format_indices, gpu_request, node_devices, parse
+from ksched.objects import GpuRequest, NodeDevices, device_indices, gpu_request, node_devices, parse
 from ksched.objects.gpu import GPU_MILLI, parse_indices
 
 
@@ -89,8 +89,7 @@ def test_node_devices(row):
 def test_device_indices_are_joined_by_hyphens():
     assert device_indices(pod({"alibabacloud.com/gpu-index": "3-0"})) == (0, 3)
     assert device_indices(pod()) == ()
-    assert format_indices((3, 0)) == "0-3"
-    assert parse_indices(format_indices(range(8))) == tuple(range(8))
+    assert parse_indices("0-1-2-3-4-5-6-7") == tuple(range(8))
 
 
 @pytest.mark.parametrize("text", ["a", "0,1", "-1", "1-", "0-0", "99999"])

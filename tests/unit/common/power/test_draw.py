@@ -9,9 +9,14 @@ from pydantic import ValidationError
 from ksched.common.power import EnergyOptions, NodePower
 
 
+def node_watts(power: NodePower, node: str, used: float, threads: float) -> float:
+    no_gpus = np.array([""]), np.zeros(1), np.zeros(1)
+    return power.watts(np.array([node]), np.array([used]), np.array([threads]), *no_gpus).item()
+
+
 def watts(machine: object, used: float, threads: float) -> float:
     power = NodePower(EnergyOptions.model_validate({"machines": {"*": machine}}))
-    return float(power.machine("n").watts(np.array([used]), np.array([threads]))[0])
+    return node_watts(power, "n", used, threads)
 
 
 def test_a_measured_machine_follows_its_curve_and_is_interpolated_between_the_points() -> None:
@@ -28,7 +33,7 @@ def test_an_architecture_draws_by_thread_and_more_than_full_load_is_full_load() 
 def test_the_first_pattern_that_fits_counts_and_models_are_found_in_any_case() -> None:
     options = EnergyOptions.model_validate({"machines": {"old-*": [50, 100], "*": [1, 2]}, "gpus": {"H100": [70, 700]}})
     power = NodePower(options)
-    assert [power.machine(name).curve for name in ("old-1", "new-1")] == [(50, 100), (1, 2)]
+    assert [node_watts(power, name, used, 1) for name in ("old-1", "new-1") for used in (0, 1)] == [50, 100, 1, 2]
     assert power.gpu("h100").watts(np.array([0.5]), np.array([2.0])).tolist() == [2 * 70 + 0.5 * 630]
     assert power.knows_gpu("v100m16") and not power.knows_gpu("TPU")
 
