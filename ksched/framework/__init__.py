@@ -22,7 +22,7 @@ from ksched.framework.configure.profile import (
 from ksched.framework.cycle import Api, Cycle, WaitingPod
 from ksched.framework.decide.selection import TieBreak
 from ksched.framework.decide.verdicts import Rejection
-from ksched.framework.decisions import Candidate, Decision, Outcome
+from ksched.framework.decisions import Decision, Outcome
 from ksched.framework.events import Action, ClusterEvent, EventToRegister
 from ksched.framework.extensions.requests import RunningWorkload
 from ksched.framework.extensions.scaling import ConsolidationProposal, OfferingView
@@ -45,7 +45,6 @@ __all__ = [
     "Api",
     "Batch",
     "BestOnlyNormalizer",
-    "Candidate",
     "ClusterEvent",
     "Code",
     "CompletedJobs",

@@ -7,9 +7,9 @@ Where to change what:
 - To label modelled nodes: ``node_labels.py``.
 """
 
-from ksched.objects.core.defaulting import default_pod_spec, default_template_spec, image_pull_policy
+from ksched.objects.core.defaulting import default_pod_spec
 from ksched.objects.core.tolerations import find_untolerated, tolerates
-from ksched.objects.core.volumes import PersistentVolumeClaimSpec, Volume
+from ksched.objects.core.volumes import Volume
 from ksched.objects.gpu import GpuRequest, NodeDevices, device_indices, gpu_request, node_devices
 from ksched.objects.kinds import *
 from ksched.objects.kinds import KINDS, default, validate
@@ -17,12 +17,7 @@ from ksched.objects.machinery.base import IdentityCache, KubeModel
 from ksched.objects.machinery.meta import *
 from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.machinery.selectors import *
-from ksched.objects.machinery.selectors import (
-    LabelSelectorMatcher,
-    node_selector_matches,
-    requirement_matches,
-    term_matches,
-)
+from ksched.objects.machinery.selectors import LabelSelectorMatcher, node_selector_matches, requirement_matches
 from ksched.objects.manifests import ManifestWarning, UnknownFieldWarning, parse, read_manifests
 from ksched.objects.resources import (
     CPU,
@@ -31,7 +26,6 @@ from ksched.objects.resources import (
     PODS,
     allocatable_amounts,
     amount,
-    amounts,
     is_sidecar,
     pod_nonzero_requests,
     pod_requests,
@@ -49,20 +43,16 @@ __all__ = [
     "LabelSelectorMatcher",
     "ManifestWarning",
     "NodeDevices",
-    "PersistentVolumeClaimSpec",
     "Quantity",
     "UnknownFieldWarning",
     "Volume",
     "allocatable_amounts",
     "amount",
-    "amounts",
     "default",
     "default_pod_spec",
-    "default_template_spec",
     "device_indices",
     "find_untolerated",
     "gpu_request",
-    "image_pull_policy",
     "is_sidecar",
     "node_devices",
     "node_selector_matches",
@@ -72,7 +62,6 @@ __all__ = [
     "read_manifests",
     "requirement_matches",
     "shown",
-    "term_matches",
     "tolerates",
     "validate",
 ]

@@ -10,10 +10,9 @@ Where to change what:
   has what there is.
 """
 
-from ksched.objects.wellknown import COMPLETION_INDEX, WORKLOAD_ANNOTATION
 from ksched.tables.affinity_terms import AffinityTerm, Namespaces, PodTerms, terms_of
 from ksched.tables.changes import ChangeLog
-from ksched.tables.devices import NO_DEVICE, WHOLE, DeviceState
+from ksched.tables.devices import WHOLE, DeviceState
 from ksched.tables.fork import Fork
 from ksched.tables.memo import Memo
 from ksched.tables.network import Peers
@@ -21,30 +20,19 @@ from ksched.tables.node_columns import Domains, ImageState, Interner
 from ksched.tables.node_table import ALL_GROUPS, COUNTED, ELSEWHERE, GROUPS, IMAGES, NODE, USAGE, NodeTable, PlacedPod
 from ksched.tables.node_view import DeviceView, NodeView
 from ksched.tables.pod_counts import PodSelector, TermColumn, TermKind
-from ksched.tables.pod_view import (
-    EndedPod,
-    ExpectedPod,
-    HostPort,
-    PodView,
-    SpecInfo,
-    compile_spec,
-    normalized_image,
-)
+from ksched.tables.pod_view import EndedPod, ExpectedPod, HostPort, PodView, SpecInfo, compile_spec
 from ksched.tables.unknown_names import UnknownName, noting_unknown_names
 from ksched.tables.usage_history import UsageSamples
 
 __all__ = [
     "ALL_GROUPS",
-    "COMPLETION_INDEX",
     "COUNTED",
     "ELSEWHERE",
     "GROUPS",
     "IMAGES",
     "NODE",
-    "NO_DEVICE",
     "USAGE",
     "WHOLE",
-    "WORKLOAD_ANNOTATION",
     "AffinityTerm",
     "ChangeLog",
     "DeviceState",
@@ -71,7 +59,6 @@ __all__ = [
     "UnknownName",
     "UsageSamples",
     "compile_spec",
-    "normalized_image",
     "noting_unknown_names",
     "terms_of",
 ]

@@ -7,6 +7,6 @@ the recorder and the report share it.
 
 from ksched.common.accounting import states
 from ksched.common.accounting.derive import derive_accounts
-from ksched.common.accounting.tables import held_node, job_table, replica_table
+from ksched.common.accounting.tables import held_node
 
-__all__ = ["derive_accounts", "held_node", "job_table", "replica_table", "states"]
+__all__ = ["derive_accounts", "held_node", "states"]

@@ -12,12 +12,10 @@
 from ksched.runs.policies.cluster_traits import ANY_CLUSTER, ClusterTraits
 from ksched.runs.policies.completion import CompletedPolicy, complete
 from ksched.runs.policies.fragment import PolicyFragment
-from ksched.runs.policies.names import Addition
 from ksched.runs.policies.reading import Policy, names_of, policy_of, read_policy
 
 __all__ = [
     "ANY_CLUSTER",
-    "Addition",
     "ClusterTraits",
     "CompletedPolicy",
     "Policy",

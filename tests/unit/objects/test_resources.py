@@ -4,9 +4,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ksched.objects import Container, PodSpec, ResourceRequirements, amount, amounts, pod_nonzero_requests, pod_requests
+from ksched.objects import Container, PodSpec, ResourceRequirements, amount, pod_nonzero_requests, pod_requests
 from ksched.objects.machinery.quantity import Quantity
-from ksched.objects.resources import held_nonzero_without_sidecars
+from ksched.objects.resources import amounts, held_nonzero_without_sidecars
 
 MI = 1024 * 1024
 DEFAULT = {"cpu": 100, "memory": 200 * MI}

@@ -6,7 +6,9 @@ import numpy as np
 import pytest
 from pydantic import BaseModel, ValidationError
 
-from ksched.sim import Delay, LogNormal, Sampler, Streams, Uniform, parse_duration
+from ksched.common.times import parse_duration
+from ksched.sim import Delay, LogNormal, Streams, Uniform
+from ksched.sim.delays import Sampler
 
 
 class Holder(BaseModel):

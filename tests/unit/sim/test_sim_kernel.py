@@ -6,7 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ksched.sim import Constant, Kernel, OrderedChannel, Pipe, Sampler, Streams, Uniform
+from ksched.sim import Constant, Kernel, Streams, Uniform
+from ksched.sim.channels import OrderedChannel, Pipe
+from ksched.sim.delays import Sampler
 
 
 def test_events_run_by_time_then_priority_then_order_of_asking() -> None:

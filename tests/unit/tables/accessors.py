@@ -12,16 +12,8 @@ import numpy as np
 
 from ksched.errors import PluginError
 from ksched.objects import Node
-from ksched.tables import (
-    NO_DEVICE,
-    DeviceState,
-    DeviceView,
-    HostPort,
-    Namespaces,
-    NodeView,
-    PodView,
-    TermKind,
-)
+from ksched.tables import DeviceState, DeviceView, HostPort, Namespaces, NodeView, PodView, TermKind
+from ksched.tables.devices import NO_DEVICE
 from ksched.tables.volumes import VolumeColumns
 from ksched.testing.contract import clusters
 

@@ -2,7 +2,8 @@
 
 import pytest
 
-from ksched.objects import KINDS, default, default_template_spec, image_pull_policy, parse, pod_requests
+from ksched.objects import KINDS, default, parse, pod_requests
+from ksched.objects.core.defaulting import default_template_spec, image_pull_policy
 
 
 def defaulted(kind, **fields):

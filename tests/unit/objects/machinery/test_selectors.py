@@ -13,8 +13,8 @@ from ksched.objects import (
     NodeSelectorTerm,
     node_selector_matches,
     requirement_matches,
-    term_matches,
 )
+from ksched.objects.machinery.selectors import term_matches
 
 REQUIREMENTS = [
     ("In holds for a listed value", "In", ["a", "b"], "b", True),

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from ksched.framework import Candidate, Decision, Outcome
-from ksched.framework.decisions import Ranking
+from ksched.framework import Decision, Outcome
+from ksched.framework.decisions import Candidate, Ranking
 from ksched.runs.recording.decision_details import TopLog
 from tests.unit.framework.build import pod
 
