@@ -10,11 +10,11 @@ from rich.text import Text
 
 from ksched.common.points import points_text
 from ksched.common.terminal import Console, indented, plain_table
+from ksched.experiments.inspection.divergence import is_tie
 from ksched.objects.resources import CPU, MEMORY, shown
 
 if TYPE_CHECKING:
-    from ksched.experiments.inspection.divergence import is_tie
-from ksched.experiments.inspection.diff import DecisionDiff, Judgement, RunDiff
+    from ksched.experiments.inspection.diff import DecisionDiff, Judgement, RunDiff
 
 _TITLE = "bold"
 _UNITS = {"cpu_milli": CPU, "memory_b": MEMORY}

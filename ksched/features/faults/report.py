@@ -73,7 +73,9 @@ def marks_of(runs: Sequence[RunTables], replicate_name: str) -> list[tuple[float
         for table in tables
         for begin, end, kind, target in table[["t_begin_us", "t_end_us", "kind", "target"]].itertuples(index=False)
     )
-    longest = sorted(seeds, key=lambda fault: (fault[0] - fault[1], fault))[:MAX_FAULTS]
+    # The random faults of all replicates together would cover the curves.
+    marked = [fault for fault, count in seeds.items() if count == len(runs) or len(seeds) <= MAX_FAULTS]
+    longest = sorted(marked, key=lambda fault: (fault[0] - fault[1], fault))[:MAX_FAULTS]
     rows = []
     for begin, end, text in sorted(longest):
         count = seeds[begin, end, text]

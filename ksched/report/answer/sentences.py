@@ -769,7 +769,7 @@ def _grid_lead(answer: Answer, findings: Sequence[Finding]) -> Iterator[Sentence
         yield f"{_dependence(answer, strongest)}."
     else:
         yield f"{_qualified_result(answer, overall, _scope(answer, strongest))}."
-    yield from _evidence(overall, strongest.replicate_name)
+        yield from _evidence(overall, strongest.replicate_name)
     yield from _no_win(answer, overall)
 
     cells = list(strongest.cells)

@@ -474,34 +474,11 @@ def describe_seed_variation(comparison: Comparison) -> str:
 
 
 def horizon(comparison: Comparison) -> str:
-    """Describe when runs end and how that censors times."""
-    rows = comparison.censoring
+    """Say which pods and jobs the times cover."""
     if not comparison.timed:
         return "No pod ends in this replay, so there are no times; means weight all arrivals equally."
-    shown = scale("s", rows["horizon_s"].max())
-    shortest, longest = float(rows["horizon_s"].min()), float(rows["horizon_s"].max())
-    span = shown.value(longest) if shortest == longest else f"{shown.plain(shortest)} to {shown.value(longest)}"
     return (
-        f"Runs end after {span} of simulated time. Waits and JCTs are compared over the pods and jobs that started "
-        "or completed under both policies. A policy that did less work is never named the winner."
+        "Waits and JCTs are compared over the pods and jobs that started or completed under both policies. Those of a "
+        "class, user or queue count a job that never started until the end of the run. A policy that did less work is "
+        "never named the winner."
     )
-
-
-def different_pods(comparison: Comparison) -> list[str]:
-    """Describe, per policy, how many scheduled or finished pods differ from the baseline's."""
-    messages = []
-    for policy in comparison.policies[1:]:
-        selected = comparison.overlap[comparison.overlap["policy"] == policy]
-        if not len(selected):
-            continue
-        for word, verb in (("scheduled", "placed"), ("finished", "finished")):
-            here, there = (
-                _per_replay(comparison, selected, policy, f"{word}_{side}_only") for side in ("here", "there")
-            )
-            if here or there:
-                counts = scale("pods", here, there)
-                messages.append(
-                    f"{policy}: {counts.plain(here)} pods per run are {verb} only under it, {counts.plain(there)} "
-                    f"only under {comparison.baseline}."
-                )
-    return messages

@@ -8,9 +8,10 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
-from ksched.report.analysis.comparison import Comparison, change_on_shared_scale
+from ksched.report.analysis.comparison import INCOMPARABLE, TRADE_OFF, Comparison, change_on_shared_scale
 from ksched.report.analysis.estimates import changes_of
 from ksched.report.answer.columns import HEADLINES, column_name, headline_columns, rows_of
+from ksched.report.answer.differences import is_marked_incomparable
 from ksched.report.answer.leaders import ranks
 from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import VERDICT_NAMES
@@ -102,12 +103,15 @@ def _change_point(comparison: Comparison, row: Mapping[Any, Any], value: Quantit
         size = row["diff"]
         factor = value.factor
         unit = "pp" if row["unit"] == "%" else value.axis_unit or row["unit"]
+    # Without a test there is no verdict, but a saved figure must still show that a lead is no win.
+    is_void = is_marked_incomparable(comparison, row) and row["verdict"] != TRADE_OFF
+    verdict = INCOMPARABLE if is_void else row["verdict"]
     return {
         "policy": row["policy"],
         "panel": with_unit(panel, unit),
         "metric": column.title,
-        "verdict": row["verdict"],
-        "result": _RESULTS[row["verdict"]],
+        "verdict": verdict,
+        "result": _RESULTS[verdict],
         "diff": size / factor,
         # Without an interval the rule shrinks to the point, so that every panel has an extent.
         "lo": (tested.low if cell.interval else size) / factor,

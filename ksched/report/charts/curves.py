@@ -142,7 +142,10 @@ def time_figures(
         marks = collect_marks(comparison, workload)
     marked = with_faults(spec, marks, float(frame["x"].max()), x.factor)
     ending = early_end(_all_runs(comparison, workload), float(frame["x"].max()) * x.factor)
-    return [Figure(name, title, (f"{band_note(frame)} {note}".strip() + ending).strip(), marked)]
+    caption = f"{band_note(frame)} {note}".strip() + ending
+    if len(marks):
+        caption += " Red marks a fault."
+    return [Figure(name, title, caption.strip(), marked)]
 
 
 _COLOUR = "#d64545"

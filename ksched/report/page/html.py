@@ -9,11 +9,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import cache
 from itertools import chain, pairwise
+from statistics import fmean
 from typing import TYPE_CHECKING, Any
 
 from markupsafe import Markup, escape
 
-from ksched.common.nouns import first_of
 from ksched.common.points import points_text
 from ksched.common.readings import Reading, distinct, stored_readings
 from ksched.common.result_directory.layout import kubernetes_of
@@ -35,7 +35,7 @@ from ksched.report.data.results import Run
 from ksched.report.page.files import MAIN_TABLE, PageFiles, figure_anchor
 from ksched.report.page.first_page import first_figures
 from ksched.report.page.metric_tables import other_metrics_table, tests_table
-from ksched.report.page.numbers import NOTHING, scale
+from ksched.report.page.numbers import NOTHING, listed, scale
 from ksched.report.page.overview import (
     MAX_NAMED,
     describe_workload,
@@ -46,7 +46,7 @@ from ksched.report.page.overview import (
 )
 from ksched.report.page.panel_table import panel_table
 from ksched.report.page.sections.explanation import explanation
-from ksched.report.page.summary_table import summary_table
+from ksched.report.page.summary_table import all_rows, summary_table
 from ksched.report.page.tables import (
     Cell,
     Matrix,
@@ -131,6 +131,7 @@ def render(
         described=[_described(comparison, workload) for workload in comparison.workloads],
         job_counts=_job_counts(comparison),
         legends=legends(comparison),
+        summary_legends=legends(comparison, all_rows(comparison, comparison.workloads)),
         picture=picture,
         overview=[one for one in overview if one not in leading],
         workloads=[
@@ -141,7 +142,6 @@ def render(
         tests=tests_table(comparison),
         seeds=validity.describe_seed_variation(comparison),
         horizon=validity.horizon(comparison),
-        different_pods=validity.different_pods(comparison),
         failed_metrics=[str(error.message) for error in comparison.failed_metrics.values()],
         unpaired=comparison.unpaired,
         failed=_failed_table(comparison),
@@ -245,13 +245,21 @@ def _moved(comparison: Comparison, policy: str) -> str:
 
 
 def _described(comparison: Comparison, workload: str) -> str:
-    """Describe a workload and its first faults."""
+    """Describe a workload and its faults: by name if they are few, and otherwise by their number."""
+    text = describe_workload(comparison, workload)
+    runs = next(iter(comparison.runs[workload].values()))
+    counts = [run.counts.get("faults", 0) for run in runs]
+    marks = collect_marks(comparison, workload)
+    if not any(counts):
+        return text
+    if not 0 < len(marks) <= MAX_NAMED:
+        mean = fmean(counts)
+        return f"{text} Under {comparison.baseline}, a run has {scale('pods', mean).plain(mean)} faults on average."
     faults = []
-    for begin_s, end_s, fault in collect_marks(comparison, workload).itertuples(index=False):
+    for begin_s, end_s, fault in marks.itertuples(index=False):
         end = "" if math.isinf(end_s) else f" for {scale('s', end_s - begin_s).value(end_s - begin_s)}"
         faults.append(f"{fault} at {scale('s', begin_s).value(begin_s)}{end}")
-    text = describe_workload(comparison, workload)
-    return f"{text} Faults: {first_of(faults, MAX_NAMED)}." if faults else text
+    return f"{text} Faults: {listed(faults)}."
 
 
 def _job_counts(comparison: Comparison) -> Matrix | None:

@@ -173,12 +173,12 @@ def part_table(
         return []
     shown = column_scale(comparison, list(columns.values()), [workload])
     heads = heads or {part: part for part in columns}
+    titled = {columns[part]: head for part, head in heads.items() if part in columns}
     rows = [
-        (head, [metric_cell(comparison, policy, workload, columns[part], shown) for policy in comparison.policies])
-        for part, head in heads.items()
-        if part in columns
+        (head, [metric_cell(comparison, policy, workload, column, shown) for policy in comparison.policies])
+        for column, head in titled.items()
     ]
-    return [Matrix(title, comparison.policies, rows, note=note, metrics=list(columns.values()))] if rows else []
+    return [Matrix(title, comparison.policies, rows, note=note, metrics=titled)] if rows else []
 
 
 def metric_cell(

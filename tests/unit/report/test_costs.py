@@ -209,3 +209,16 @@ def test_a_window_of_requests_fills_all_of_its_bins() -> None:
     _, latency_ms, far_mib_s = traffic._calls(calls.assign(bytes=60 * 2**20), np.linspace(0, 120, 9))
     assert latency_ms.tolist() == pytest.approx([1] * 4 + [3] * 4)
     assert far_mib_s.tolist() == pytest.approx([1] * 8)
+
+
+@pytest.mark.slow
+def test_the_workload_names_a_few_faults_and_counts_many(found: Comparison, monkeypatch) -> None:
+    assert "Faults: zone_outage zone-b at " in html._described(found, "demo")
+    monkeypatch.setattr(html, "MAX_NAMED", 1)
+    assert html._described(found, "demo").endswith("a run has 1.3 faults on average.")
+
+
+@pytest.mark.slow
+def test_of_too_many_faults_only_those_of_all_seeds_are_marked(found: Comparison, monkeypatch) -> None:
+    monkeypatch.setattr("ksched.features.faults.report.MAX_FAULTS", 1)
+    assert collect_marks(found, "demo")["fault"].tolist() == ["zone_outage zone-b"]

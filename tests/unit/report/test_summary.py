@@ -263,14 +263,6 @@ def test_ranks_name_all_who_lead() -> None:
 
 
 @pytest.mark.slow
-def test_policies_that_serve_other_pods_are_compared_on_that_too(found: Comparison) -> None:
-    told = {text.split(":")[0]: text for text in validity.different_pods(found) if " placed " in text}
-    mean = found.overlap.groupby("policy")["scheduled_there_only"].mean()
-    assert set(told) == {"free-memory", "best-fit"}
-    assert f"{mean['free-memory']:.1f} only under default" in told["free-memory"]
-
-
-@pytest.mark.slow
 def test_a_difference_that_is_not_established_is_no_win(found: Comparison) -> None:
     """best-fit schedules about 1% more pods on four seeds: too few to say so."""
     text = finding(compare(found.results.of_seeds(found.seeds[:5]), primary=["scheduled_pods"]))

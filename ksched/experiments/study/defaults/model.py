@@ -95,7 +95,7 @@ def _interruption_rule(workload: GivenTrace, cluster: Fragment, evicts: bool) ->
     # If suspended jobs resumed while preempted ones restart, a job policy would win by its rule alone.
     if workload.cluster.enforces_quotas or has_priorities(workload.trace):
         return "restart", "Kubernetes restarts a preempted job, whoever preempts it"
-    return "resume", "only a job policy can stop these jobs, and it suspends them"
+    return "resume", "only a job policy could preempt these jobs, and it would suspend them"
 
 
 def _overhead_of_resuming(cluster: Fragment) -> tuple[Any, str]:

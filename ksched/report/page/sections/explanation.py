@@ -218,7 +218,7 @@ def bounds_section(comparison: Comparison, workload: str) -> Section | None:
         rows.append((policy, cells))
     declared = {column: comparison.metrics[column.metric].bound for column in bounds}
     note = "; ".join(f"{column_name(comparison, column)}: {one.meaning}" for column, one in declared.items() if one)
-    note = f"No policy can beat the bound. {capitalised(note)}."
+    note = f"No policy that does all the work can beat the bound. {capitalised(note)}."
     if any(cell.small for _, cells in rows for cell in cells):
         note += " Closes: the share of the baseline's distance to the bound that a policy saves."
     table = Matrix("", [column.title for column in bounds], rows, "policy", note)

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pandas as pd
 import pytest
 
+from ksched.report.analysis.work import Work
 from ksched.report.charts import all_figures, by_policy, curves, heat_maps
 from ksched.report.charts.figure import VERDICT_COLOURS
 from ksched.report.charts.spec import Quantity, policy_lines, time_axis, tooltip
@@ -14,7 +15,7 @@ from ksched.report.charts.sweep import _x_encoding
 from ksched.report.page import metric_tables
 from ksched.report.page.sections.fairness import shares_figure
 from ksched.report.page.summary_table import summary_table
-from ksched.report.page.tables import metric_cell
+from ksched.report.page.tables import Section, metric_cell, part_table
 from tests.unit.report.invented import invented
 
 WAIT = "job_wait_mean"
@@ -146,3 +147,24 @@ def test_each_verdict_has_its_own_marker():
 def test_a_time_axis_that_ends_before_a_run_says_so(end_s, is_said):
     runs = [SimpleNamespace(t_end_us=seconds * 10**6) for seconds in (4950, 6750)]
     assert curves.early_end(runs, end_s) == " The longest run continues until 112.5 min." * is_said
+
+
+def test_a_part_that_a_section_hides_does_not_hide_the_overall_value():
+    default = {
+        WAIT: BASE,
+        "slowdown_mean": BASE,
+        "slowdown_by_class_mean.CPU": BASE,
+        "slowdown_by_class_mean.long": BETTER,
+    }
+    mine = {name: [value / 2 for value in values] for name, values in default.items()}
+    comparison = invented({"a": {"default": default, "mine": mine}}, primary=[WAIT])
+    section = Section("", tables=part_table(comparison, "a", "slowdown_by_class_mean", "", {"long": "long jobs"}))
+    ((name, _),) = metric_tables.other_metrics_table(comparison, "a", [section]).rows
+    assert name.startswith("Mean slowdown") and "class" not in name
+
+
+def test_an_untested_lead_with_less_work_is_marked_in_the_figure():
+    values = {"default": {WAIT: [100]}, "mine": {WAIT: [50]}}
+    comparison = invented({"a": values, "b": values}, work={"mine": Work(0.5, 0.5)})
+    (figure,) = by_policy.over_workloads(comparison)
+    assert set(data_of(figure)["verdict"]) == {"incomparable"}
