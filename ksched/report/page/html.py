@@ -116,14 +116,12 @@ def render(
         method=scope(comparison),
         notation=notation(comparison, [comparison.answer.column] if multiple else main),
         explanation=[*explanation(comparison), *chain.from_iterable(map(next_steps, comparison.answer.findings))],
-        context=_context(comparison),
         warnings=validity.warnings(comparison),
         import_notes=validity.import_notes(comparison),
         imports=comparison.results.plan.get("imports", {}),
         readings=list(map(_reading_table, distinct(stored_readings(comparison.results.plan)))),
         baseline=comparison.baseline,
-        description=known[comparison.baseline],
-        policies=[(p, known[p], _moved(comparison, p)) for p in comparison.policies[1 : MAX_CARDS + 1]],
+        policies=[(p, known[p], _moved(comparison, p)) for p in comparison.policies[: MAX_CARDS + 1]],
         unlisted=max(0, len(comparison.policies) - 1 - MAX_CARDS),
         matrices=_matrices(comparison),
         panel=panel_table(comparison),
@@ -220,16 +218,6 @@ def _script_json(value: Any) -> str:
     """Encode JSON that is safe inside a script element."""
     text = json.dumps(value, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
     return text.replace("<", "\\u003c").replace("\u2028", "\\u2028").replace("\u2029", "\\u2029")
-
-
-def _context(comparison: Comparison) -> list[tuple[str, str]]:
-    results = comparison.results
-    titles = [comparison.answer.workloads[workload] for workload in comparison.workloads]
-    return [
-        ("workloads", "; ".join(titles) if len(titles) < 4 else str(len(titles))),
-        (f"{comparison.replicate_name}s", str(max(1, len(comparison.seeds)))),
-        ("runs", f"{len({run.run_id for run in results.finished})} of {results.planned}"),
-    ]
 
 
 def _moved(comparison: Comparison, policy: str) -> str:
@@ -414,6 +402,7 @@ def _provenance(comparison: Comparison) -> list[tuple[str, str]]:
     kubernetes = sorted({version for run in results.finished if (version := kubernetes_of(run.facts))})
     facts.append(("scheduler model", f"kube-scheduler {' and '.join(kubernetes)}"))
     facts.append(("result schema", str(results.finished[0].facts["schema_version"])))
+    facts.append(("runs", f"{len({run.run_id for run in results.finished})} of {results.planned}"))
     first_runs = first_replicate(comparison.runs[comparison.workloads[0]])
     facts += [(f"first run of {policy}", note) for policy, run in first_runs.items() for note in run.notes]
     if results.stale:

@@ -24,7 +24,6 @@ from ksched.report.views.series import empty_fragmentation
 
 MAX_NAMED = 3
 """Workloads that are described on the first screen."""
-_DAY_US = 86_400_000_000
 _VARIED = {
     SEPARATE_PERIOD: "separate periods of the trace",
     CELL: "disjoint cells of the trace",
@@ -130,7 +129,8 @@ def scope(comparison: Comparison) -> str:
         elif comparison.replicate_kinds.keys() == comparison.separate:
             opening = f"Values are those of the whole replay; each of its {count} periods was replayed afresh."
         elif comparison.resampled:
-            units = _resampled_units(comparison)
+            kinds = comparison.resampled.values()
+            units = " or ".join(dict.fromkeys("users" if kind == "users" else "blocks of time" for kind in kinds))
             subject = "the trace itself" if len(comparison.workloads) == 1 else "each recorded trace itself"
             opening = f"Values are those of {subject}; intervals come from {count} bootstrap draws of its {units}."
             if has_reason(comparison, Reason.FEW_BLOCKS, Reason.FEW_USERS).any():
@@ -148,25 +148,6 @@ def _varied(comparison: Comparison, workload: str) -> str:
     if "redrawn" in next(iter(comparison.runs[workload].values()))[0].replicate:
         return "draws of its rollouts"
     return _VARIED[comparison.replicate_kinds[workload]]
-
-
-def _resampled_units(comparison: Comparison) -> str:
-    units = dict.fromkeys(_resampled_parts(comparison, workload) for workload in comparison.resampled)
-    # Each load of a grid has blocks of another length.
-    if len(units) > 1 and "users" not in comparison.resampled.values():
-        return "blocks of time"
-    return " or ".join(units)
-
-
-def _resampled_parts(comparison: Comparison, workload: str) -> str:
-    """Name what the draws of a recorded trace consist of."""
-    if comparison.resampled[workload] == "users":
-        return "users"
-    length = next(iter(comparison.runs[workload].values()))[0].replicate.get("block_us")
-    if length is None:
-        return "blocks of time"
-    days, rest = divmod(length, _DAY_US)
-    return f"blocks of {scale('s', length / 1e6).value(length / 1e6) if rest else nouns.count(days, 'day')}"
 
 
 def _percentile_note(comparison: Comparison, columns: Sequence[MetricColumn]) -> list[str]:

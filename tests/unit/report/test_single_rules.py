@@ -20,7 +20,7 @@ from ksched.report.data.results import find_replicas
 from ksched.report.data.weighed_nodes import has_prices
 from ksched.report.metrics.outcomes import makespan
 from ksched.report.page.files import figure_anchor
-from ksched.report.page.html import _context, _reading_table
+from ksched.report.page.html import _reading_table
 from ksched.report.page.overview import _load
 from ksched.report.page.tables import OTHER_PODS_LEGEND, legends
 
@@ -97,12 +97,6 @@ def test_an_option_is_unused_only_if_no_run_used_it(second):
 @pytest.mark.parametrize(("workloads", "own", "anchor"), [("a", "a", "f"), ("ab", "", "f"), ("ab", "b", "02-b/f")])
 def test_a_figure_is_named_after_its_workload_only_among_several(workloads, own, anchor):
     assert figure_anchor(SimpleNamespace(workloads=list(workloads)), own, SimpleNamespace(name="f")) == anchor
-
-
-@pytest.mark.parametrize(("names", "shown"), [("abc", "a; b; c"), ("abcd", "4")])
-def test_up_to_three_workloads_are_named(names, shown):
-    comparison = invented({name: {"default": {WAIT: BASE}, "mine": {WAIT: WORSE}} for name in names})
-    assert dict(_context(comparison))["workloads"] == shown
 
 
 @pytest.mark.parametrize("option", ["", "run"])

@@ -18,7 +18,6 @@ from ksched.report.analysis.own_intervals import own_interval
 from ksched.report.answer.record import MetricColumn
 from ksched.report.charts.heat_maps import matrix
 from ksched.report.charts.sweep import sweeps
-from ksched.report.page.html import _context
 from ksched.report.views.sweep_points import sweep
 
 from .fabricated import Effect, Plan, fabricate
@@ -139,10 +138,10 @@ def grid_of(policies: int, loads: dict[str, float], sizes: list[str]) -> Compari
     return replace(comparison, cells=cells)
 
 
-def test_the_facts_of_a_page_name_each_setting_with_its_axis() -> None:
+def test_each_setting_is_named_with_its_axis() -> None:
     comparison = invented({load: {"a": {"job_wait_mean": [1.0]}, "b": {"job_wait_mean": [2.0]}} for load in "12"})
     comparison.results.axes = {"policy": ["a", "b"], "load": ["1", "2"]}
-    assert dict(_context(comparison))["workloads"] == "load 1; load 2"
+    assert list(comparison.answer.workloads.values()) == ["load 1", "load 2"]
 
 
 def test_no_number_of_policies_drops_a_curve() -> None:

@@ -159,17 +159,19 @@ def test_the_draws_of_a_trace_are_never_counted_as_wins(eight_draws):
 
 @pytest.mark.sample(2)
 @pytest.mark.parametrize(
-    ("gap", "by", "parts"),
+    ("gap", "by", "parts", "block_min"),
     [
-        (300, "days", "blocks of 34.3 min"),  # 48 jobs in four hours
-        (12_600, "days", "blocks of 1 day"),  # in seven days
-        (37_800, "days", "blocks of 3 days"),  # in 21 days
-        (300, "users", "users"),
+        (300, "days", "blocks of time", 34.3),  # 48 jobs in four hours
+        (12_600, "days", "blocks of time", 1440),  # in seven days
+        (37_800, "days", "blocks of time", 3 * 1440),  # in 21 days
+        (300, "users", "users", 0),
     ],
 )
-def test_the_finding_names_what_was_resampled(gap, by, parts):
+def test_the_finding_names_what_was_resampled(gap, by, parts, block_min):
     jobs = queue(user=list("abcd") * 12).assign(submit=gap * np.arange(48))
     result = evaluate(POLICIES, jobs, replicates={"draws": 2, "resample": by})
+    block_us = max(run.replicate.get("block_us") or 0 for run in result.results.finished)
+    assert block_us / 60e6 == pytest.approx(block_min, abs=0.05)
     console = Console(width=1000, file=io.StringIO())
     console.print(one_screen(result.comparison, 1000))
     for text in (console.file.getvalue(), html.render(result.comparison, {})):

@@ -7,14 +7,11 @@ from dataclasses import replace
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.answer.differences import significance
-from ksched.report.answer.record import Significance
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure
 from ksched.report.charts.spec import Quantity, chart, mapped, mark, number, time_axis, tooltip
 from ksched.report.data.job_classes import CLASSES
 from ksched.report.data.owners import OTHERS, listed_owners
 from ksched.report.metrics.fairness import shares_over_time
-from ksched.report.page.numbers import listed
 from ksched.report.page.tables import Section, metric_table, part_table
 from ksched.report.views.node_use import first_replicate
 
@@ -37,28 +34,11 @@ def classes_section(comparison: Comparison, workload: str) -> Section:
     slowdown = comparison.metrics[SLOWDOWN].heading() if SLOWDOWN in comparison.metrics else ""
     return Section(
         "Results by job class",
-        sentences=losers(comparison, workload),
         tables=[
             *part_table(comparison, workload, WAITING, "Mean wait", heads),
             *part_table(comparison, workload, SLOWDOWN, slowdown, heads, limits),
         ],
     )
-
-
-def losers(comparison: Comparison, workload: str) -> list[str]:
-    """Describe, per policy, the classes that wait longer while others wait less."""
-    texts = []
-    for policy in comparison.policies[1:]:
-        rows = {name: comparison.row(policy, workload, WAITING, name) for name in CLASSES}
-        seen = {
-            n: row["diff"]
-            for n, row in rows.items()
-            if row and significance(comparison, row) in (Significance.SHOWN, Significance.LIKELY)
-        }
-        longer, shorter = [n for n, diff in seen.items() if diff > 0], [n for n, diff in seen.items() if diff < 0]
-        if longer and shorter:
-            texts.append(f"Under {policy} {listed(shorter)} jobs wait less, {listed(longer)} jobs longer.")
-    return texts
 
 
 _POINTS = 60
