@@ -224,7 +224,8 @@ def _experiment_keys(inputs: Inputs, policies: Any, workload: Any, nodes: Any, k
     if keys.get("defaults") == "auto":
         return _with_roles(keys | {"axes": axes}, policies)
     if not isinstance(policies, Mapping | list | tuple):
-        keys.setdefault("focus", [label_of(policies)])
+        if policies is not None:
+            keys.setdefault("focus", [label_of(policies)])
         policies = {"default": {}, label_of(policies): policies}
     return keys | {"axes": {"policy": _labelled(policies), **axes}}
 
