@@ -139,8 +139,8 @@ def test_an_unlisted_member_is_noticed() -> None:
 def test_every_listed_name_and_member_exists() -> None:
     missing = []
     for name, members in listed().items():
-        value = value_of(name)
-        missing += [(name, member) for member in members if member not in own_members(value)]
+        present = own_members(value_of(name)) if members else ()
+        missing += [(name, member) for member in members if member not in present]
     assert missing == []
 
 

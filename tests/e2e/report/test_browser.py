@@ -342,10 +342,10 @@ def test_the_links_of_each_table_hold_that_table(page, reports, name):
     assert saved(page, link)[1] == (reports[name] / links[1]).read_bytes()
 
 
-def test_a_grid_shows_its_p_values_without_a_mouse(page, reports):
-    visit(page, reports["grid"], "#section-tests")
-    assert page.locator("#section-tests").get_by_role("columnheader", name="p (Holm)").is_visible()
-    assert page.locator("#section-tests tbody th").count() == 4
+def test_p_values_are_shown_without_a_mouse(page, reports):
+    visit(page, reports["quickstart"], "#section-tests")
+    assert page.locator("#section-tests").get_by_role("columnheader", name="Holm-adjusted p").is_visible()
+    assert "Mean job wait: best-fit" in page.locator("#section-tests tbody th").all_inner_texts()
 
 
 MARKERS = """(svg) => {

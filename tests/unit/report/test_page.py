@@ -288,10 +288,9 @@ def test_the_charts_in_the_page_say_what_the_tables_beside_it_say(written: Path)
     for row in drawn.itertuples():
         title = row.panel.removesuffix(" (%)").removesuffix(" (pp)")
         said = table[(table["policy"] == row.policy) & (names == title)].iloc[0]
-        assert (row.diff, row.verdict) == (
-            pytest.approx(said["relative" if row.panel.endswith("(%)") else "diff"], rel=1e-4),
-            said["verdict"],
-        )
+        assert row.diff == pytest.approx(said["relative" if row.panel.endswith("(%)") else "diff"], rel=1e-4)
+        # A lead that is no win is marked whether or not it is significant, as in the page's table.
+        assert row.verdict == said["verdict"] or (row.verdict == "incomparable" and not said["comparable"])
         if row.interval != "none":
             assert (row.lo, row.hi) == pytest.approx((said["typical_lo"], said["typical_hi"]), rel=1e-4)
     summary = tables["summary"]
