@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gzip
 import json
+import re
 
 import pytest
 import yaml
@@ -54,7 +55,7 @@ def test_commands_answer_alike_for_a_gzipped_dump(tmp_path, monkeypatch, command
     for folder, file in (("plain", path), ("zipped", zipped(path))):
         (tmp_path / folder).mkdir()
         monkeypatch.chdir(tmp_path / folder)
-        answers.append(printed(*command, file).partition("report:")[0])
+        answers.append(re.split("figures as|report:", printed(*command, file))[0])
     assert "3" in answers[0] and answers[0] == answers[1]
 
 

@@ -320,8 +320,8 @@ def _placement_metrics(run: Observed) -> dict[tuple[str, str], float]:
 
 def _planned_end(run: Observed) -> int | None:
     """Return when all replicas would end without waits, if most of them run mainly after the last arrival."""
-    # A period ends with its last arrival. Seed 0 is the whole trace.
-    if "separate_periods" in (run.scenario.replicates or {}) and run.seed != 0:
+    # A period ends with its last arrival. The whole trace has the usual seed.
+    if "separate_periods" in (run.scenario.replicates or {}) and run.seed != 42:
         return None
     horizon = pd.Timedelta(run.scenario.replay.get("horizon", 0)).total_seconds() * US
     spans = _workflow_spans(run) if any(job.after for job in run.scenario.jobs) else _replica_spans(run, horizon)

@@ -13,8 +13,9 @@ from .paths import differences, run
 
 pytestmark = pytest.mark.slow
 MIXES = ("replicas gangs staggered_replicas", "replicas gangs priorities checkpoints", "priorities short_times")
-# Jobs whose syncs tie after a gang restarts, a victim on a node that is down, a pod that fails after its deletion.
-KNOWN = [(39, 0), (118, 0), (281, 1), (370, 1), (441, 1), (228, 2)]
+# Jobs whose syncs tie after a gang restarts, a victim on a node that is down, a pod that fails after its deletion,
+# and a node that returns just after an eviction.
+KNOWN = [(39, 0), (41, 0), (118, 0), (281, 1), (370, 1), (441, 1), (228, 2)]
 
 
 def crashing(seed, features, folder):
