@@ -20,7 +20,8 @@ def test_the_script_makes_the_shipped_history(tmp_path):
     shipped = ROOT / "experiments" / "shop" / "history"
     subprocess.run([sys.executable, "-m", "experiments.shop.make_history", made], cwd=ROOT, check=True)
     # The shipped history does without the snapshot's templates and the short rates of CPU.
-    assert {file.name for file in made.iterdir()} == {file.name for file in shipped.iterdir()} | {"controllers.parquet"}
+    further = {"controllers.parquet", "ksched-trace.list"}
+    assert {file.name for file in made.iterdir()} == {file.name for file in shipped.iterdir()} | further
     for table in shipped.glob("*.parquet"):
         frames = [pd.read_parquet(path).dropna(axis="columns", how="all") for path in (made / table.name, table)]
         frames[0] = frames[0].drop(columns=["cpu_max", "cpu_rates"], errors="ignore")

@@ -59,7 +59,7 @@ def test_a_strangers_file_is_checked(cli: Cli, tmp_path: Path) -> None:
     [
         ("return nodes.frei('cpu')", "answers", "AttributeError: 'NodeView' object has no attribute 'frei'"),
         ("return np.zeros(3)", "answers", "score returned float64[3]"),
-        ("return np.full(len(nodes), np.nan)", "in_range", "is nan after normalisation"),
+        ("return np.full(len(nodes), np.nan)", "in_range", "is nan"),
         ("return nodes.free('memory') / 0", "in_range", "expected a finite number"),
         ("return np.random.default_rng().random(len(nodes))", "same_twice", "returns different results"),
         ("return np.arange(len(nodes))", "permutation", "when the nodes come in another order"),

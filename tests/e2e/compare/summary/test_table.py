@@ -59,6 +59,8 @@ def write_study(seed, count=40):
     }
     if draw.random() < 0.4:
         study["faults"] = CRASHES
+    if "priority" in jobs:  # without the key, a policy that suspends jobs is not compared
+        study["on_preemption"] = "restart"
     Path("study.yaml").write_text(yaml.safe_dump(study))
     return jobs
 
