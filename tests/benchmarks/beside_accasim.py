@@ -20,12 +20,9 @@ import time
 from pathlib import Path
 
 import pandas as pd
-import yaml
 
-from ksched.experiments import load_experiment
-from ksched.experiments.plan import make_plan
-from ksched.runs.simulation import simulate
-from ksched.traces import from_jobs, write_trace
+import ksched
+from ksched.traces import Trace, from_jobs
 
 DAY = 86_400
 POLICIES = {
@@ -46,31 +43,24 @@ def read_log(log: Path, days: float) -> tuple[list[list[str]], int]:
     return [job for job in jobs if int(job[1]) < end and int(job[3]) > 0 and int(job[4]) > 0], processors
 
 
-def write_layout(fields: list[list[str]], processors: int, layout: str, folder: Path) -> None:
-    """Write the jobs as a trace. Time limits below the run time are raised to it."""
+def trace_of(fields: list[list[str]], processors: int, layout: str) -> Trace:
+    """Return the jobs as a trace. Time limits below the run time are raised to it."""
     jobs = pd.DataFrame(fields)[list(FIELDS)].astype(int).rename(columns=FIELDS)
     jobs = jobs.assign(job="j" + jobs["job"].astype(str), time_limit=jobs[["runtime", "time_limit"]].max(axis=1))
     width, is_pool = jobs.pop("processors"), layout == "pool"
     jobs = jobs.assign(cpus=width if is_pool else 1, pods=1 if is_pool else width, mem_gb=1)
     size = processors if is_pool else 1
     nodes = pd.DataFrame({"name": [f"n{i}" for i in range(processors // size)], "cpus": size, "mem_gb": size})
-    write_trace(from_jobs(jobs, nodes, gangs=True), folder / layout)
+    return from_jobs(jobs, nodes, gangs=True)
 
 
-def through_ksched(policy: str, layout: str, processors: int, folder: Path) -> tuple[pd.DataFrame, float]:
-    """Return the table ``jobs`` of a replay, and its CPU seconds."""
-    replay = {"mode": "timestamp", "expand": "pods", "estimates": "requested", "max_pods": processors}
-    replay["decisions"] = "none"
-    experiment = {
-        "name": "log",
-        "policy": {"score": {"FirstFit": 1}, "plugins": list(POLICIES[policy]), "args": POLICIES[policy]},
-        "trace": {"path": layout, "replay": replay},
-    }
-    (folder / "experiment.yaml").write_text(yaml.safe_dump(experiment))
-    (run,) = make_plan(load_experiment(folder / "experiment.yaml")).selected
+def through_ksched(policy: str, trace: Trace) -> tuple[pd.DataFrame, float]:
+    """Return the table ``jobs`` of a replay with default settings, and its CPU seconds."""
+    profile = {"score": {"FirstFit": 1}, "plugins": list(POLICIES[policy]), "args": POLICIES[policy]}
     started = time.process_time()
-    output = simulate(run, lambda done, total: None)
-    return output.tables["jobs"].to_pandas(), time.process_time() - started
+    result = ksched.evaluate({policy: profile}, trace, jobs=1, progress=False)
+    seconds = time.process_time() - started
+    return result.table("jobs"), seconds
 
 
 def through_accasim(fields: list[list[str]], processors: int, folder: Path) -> float:
@@ -105,18 +95,19 @@ def main() -> None:
     fields, processors = read_log(options.log, options.days)
     with tempfile.TemporaryDirectory() as folder:
         reference = through_accasim(fields, processors, Path(folder))
-        print(f"AccaSim fcfs: {len(fields):,} jobs in {reference:.1f} s CPU", flush=True)
-        for layout in options.layouts:
-            write_layout(fields, processors, layout, Path(folder))
-            for policy in options.policies:
-                jobs, seconds = through_ksched(policy, layout, processors, Path(folder))
-                print(
-                    f"ksched {policy}, {layout}: {jobs['replicas'].sum():,} pods in {seconds:.1f} s CPU "
-                    f"({seconds / reference:.1f} x AccaSim), mean wait {jobs['wait_s'].mean():,.2f} s",
-                    flush=True,
-                )
-                if options.write:
-                    jobs.to_csv(options.write / f"{policy}-{layout}.csv", index=False)
+    print(f"AccaSim fcfs: {len(fields):,} jobs in {reference:.1f} s CPU", flush=True)
+    through_ksched("easy", trace_of(fields[:20], processors, "pool"))  # imports
+    for layout in options.layouts:
+        trace = trace_of(fields, processors, layout)
+        for policy in options.policies:
+            jobs, seconds = through_ksched(policy, trace)
+            print(
+                f"ksched {policy}, {layout}: {jobs['replicas'].sum():,} pods in {seconds:.2f} s CPU "
+                f"({seconds / reference:.1f} x AccaSim), mean wait {jobs['wait_s'].mean():,.2f} s",
+                flush=True,
+            )
+            if options.write:
+                jobs.to_csv(options.write / f"{policy}-{layout}.csv", index=False)
 
 
 if __name__ == "__main__":

@@ -2,8 +2,8 @@
 
     KSCHED_DATA=DIR python tests/benchmarks/replays.py [--only NAME ...] [--baseline COMMIT]
 
-Each workload runs as a command with one worker on a stored trace. A figure is the CPU time of the whole process,
-including start-up. With ``--baseline``, that commit runs each workload first; its figures are printed, not stored.
+Each workload runs as a command on a stored trace, with default settings and one worker. A figure is the CPU time of
+the whole process. With ``--baseline``, that commit runs each workload first; its figures are printed, not stored.
 """
 
 from __future__ import annotations
@@ -76,7 +76,7 @@ class Tight:
     def score(self, cycle, pod, nodes):
         return -nodes.devices.free.clip(min=0).sum(axis=1)
 """
-OWN_ORDER, RESUME = {"plugins": ["shortest.py:Shortest"]}, {"on_preemption": "resume"}
+OWN_ORDER = {"plugins": ["shortest.py:Shortest"]}
 READS_QUEUE = {"score": {"scores.py:RoomForWaiting": 1}}
 PACKED = {"plugins": ["MostAllocated"]}
 BALANCED = {"plugins": ["BalancedConsolidation"]}
@@ -87,14 +87,16 @@ DESCHEDULER = {"interval": "1h", "strategies": {"HighNodeUtilization": {"thresho
 
 class Workload(NamedTuple):
     trace: str
-    decisions: str = "none"
+    decisions: str | None = None
     policy: dict = {}  # noqa: RUF012
     cluster: dict = {}  # noqa: RUF012
     horizon: str | None = None
 
 
 def on_azure(**autoscaling: object) -> Workload:
-    return Workload("azure-cell", policy=PACKED, cluster=RESUME | ({"autoscaling": autoscaling} if autoscaling else {}))
+    """Return a cell of ``azure``, until its arrivals end."""
+    cluster = {"autoscaling": autoscaling} if autoscaling else {}
+    return Workload("azure-cell", policy=PACKED, cluster=cluster, horizon="136h")
 
 
 # Small workloads come first: a child's peak memory is at least that of this process.
@@ -124,11 +126,11 @@ WORKLOADS = {
     "huawei-aligned": Workload("huawei", policy={"score": {"AlignedEndTimes": 1}}),
     "huawei-ages": Workload("huawei", policy={"score": {"scores.py:OldestPods": 1}}),
     "kth-own": Workload("kth", policy=OWN_ORDER),
-    "kth-preemptive": Workload("kth", policy={"plugins": ["ShortestRemainingTime"]}, cluster=RESUME),
+    "kth-preemptive": Workload("kth", policy={"plugins": ["ShortestRemainingTime"]}),
     "kth": Workload("kth"),
     "philly-own": Workload("philly-contended", policy=OWN_ORDER),
     "philly-shortest": Workload("philly-contended", policy={"plugins": ["ShortestJobFirst"]}),
-    "philly-preemptive": Workload("philly-contended", policy={"plugins": ["ShortestRemainingTime"]}, cluster=RESUME),
+    "philly-preemptive": Workload("philly-contended", policy={"plugins": ["ShortestRemainingTime"]}),
     "busy-more-jobs": Workload("busy-100000-40-288", policy=OWN_ORDER),
     "philly": Workload("philly"),
     "philly-all": Workload("philly", "all"),
@@ -239,28 +241,16 @@ def replay(name: str, source: Path, folder: Path) -> tuple[dict[str, float], pd.
     workload, results = WORKLOADS[name], folder / f"{name}.{'current' if source == ROOT else 'baseline'}"
     if name == "quickstart":
         arguments = ["compare", source / "experiments" / "quickstart" / "experiment.yaml"]
-    elif name == "azure-named":  # with default settings, which the loop covers
+    elif name == "azure-named":
         arguments = ["compare", "azure", "--policy", "FirstFit", "--rival", "none"]
     elif name == "openb":
         arguments = ["compare", "openb", "--policy", "scores.py:Tight"]
     else:
         prepare_trace(workload.trace, source, folder)
-        # A baseline may not know "none".
-        decisions = "counted" if source != ROOT and workload.decisions == "none" else workload.decisions
-        expand = (
-            "workloads" if workload.trace in ("million", "huawei", "azure-cell", "history-1", "history-10") else "pods"
-        )
-        trace = {"path": workload.trace, "replay": {"mode": "timestamp", "expand": expand, "decisions": decisions}}
-        if workload.trace == "azure-cell":
-            trace["replay"]["horizon"] = "136h"  # when its arrivals end
-        elif workload.trace.startswith("cloud-"):
-            trace["replay"] |= {"expand": "workloads", "start": "recorded"}
-        elif "plugins" in workload.policy or name == "huawei-aligned":
-            trace["replay"]["estimates"] = "run-time"
-        if workload.horizon:
-            trace["replay"]["horizon"] = workload.horizon
+        stated = {"decisions": workload.decisions, "horizon": workload.horizon}
+        trace = {"path": workload.trace, "replay": {key: value for key, value in stated.items() if value}}
         axes = {"policy": {"policy": workload.policy}, "seed": [1]}
-        experiment = {"name": name, "defaults": "fixed", "axes": axes, "trace": trace}
+        experiment = {"name": name, "axes": axes, "trace": trace}
         if workload.cluster == RECORDED_SCALER:
             experiment["prices"] = str(Path(os.environ["KSCHED_DATA"], "replays/cloud-day/prices.csv").resolve())
         (folder / "experiment.yaml").write_text(yaml.safe_dump(experiment | {"cluster": workload.cluster}))

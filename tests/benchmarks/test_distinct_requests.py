@@ -13,7 +13,7 @@ import ksched
 from ksched.framework import BestOnlyNormalizer
 
 PODS = 5000
-UNSTORED = {"replay": {"decisions": "none"}}
+STORED = {"replay": {"decisions": "counted"}}
 
 
 class MostFreeMemory:
@@ -26,14 +26,14 @@ class MostFreeMemory:
 
 # The policy, the nodes, and further keys. The jobs would fill 38 nodes.
 CASES = {
-    "own-score": (MostFreeMemory, 100, UNSTORED),
-    "default": ({}, 100, UNSTORED),
-    "stored-decisions": ({}, 100, {}),
-    "long-queue": ({}, 30, UNSTORED),
-    "own-score-long-queue": (MostFreeMemory, 30, UNSTORED),
-    "bare-pods": ({}, 100, {"replay": {"decisions": "none", "expand": "pods"}}),
-    "job-policy": ("ShortestJobFirst", 30, UNSTORED),
-    "decision-time": ({}, 100, UNSTORED | {"cluster": {"scheduler": {"decision": "3s"}}}),
+    "own-score": (MostFreeMemory, 100, {}),
+    "default": ({}, 100, {}),
+    "stored-decisions": ({}, 100, STORED),
+    "long-queue": ({}, 30, {}),
+    "own-score-long-queue": (MostFreeMemory, 30, {}),
+    "bare-pods": ({}, 100, {"replay": {"expand": "pods"}}),
+    "job-policy": ("ShortestJobFirst", 30, {}),
+    "decision-time": ({}, 100, {"cluster": {"scheduler": {"decision": "3s"}}}),
 }
 
 
@@ -81,18 +81,14 @@ class SoonestEmpty(MostFreeMemory):
 
 # The policy, the columns that change, and further keys.
 CHANGES = {
-    "plain": (MostFreeMemory, {}, UNSTORED),
-    "stored-decisions": (MostFreeMemory, {}, {}),
-    "job-too-large": (
-        MostFreeMemory,
-        {"cpu_milli": lambda jobs: jobs.cpu_milli.mask(jobs.job == 10, 99_000)},
-        UNSTORED,
-    ),
-    "job-of-two-pods": (MostFreeMemory, {"pods": lambda jobs: 1 + (jobs.job == 10)}, UNSTORED),
-    "priorities": (MostFreeMemory, {"priority": lambda jobs: jobs.job % 3}, UNSTORED | {"preempt": False}),
-    "pre-filter": (WithPreFilter, {}, UNSTORED),
-    "filter": (LeavesHeadroom, {}, UNSTORED),
-    "running-pods": (SoonestEmpty, {}, {"replay": {"decisions": "none", "estimates": "run-time"}}),
+    "plain": (MostFreeMemory, {}, {}),
+    "stored-decisions": (MostFreeMemory, {}, STORED),
+    "job-too-large": (MostFreeMemory, {"cpu_milli": lambda jobs: jobs.cpu_milli.mask(jobs.job == 10, 99_000)}, {}),
+    "job-of-two-pods": (MostFreeMemory, {"pods": lambda jobs: 1 + (jobs.job == 10)}, {}),
+    "priorities": (MostFreeMemory, {"priority": lambda jobs: jobs.job % 3}, {"preempt": False}),
+    "pre-filter": (WithPreFilter, {}, {}),
+    "filter": (LeavesHeadroom, {}, {}),
+    "running-pods": (SoonestEmpty, {}, {"replay": {"estimates": "run-time"}}),
 }
 
 
@@ -117,7 +113,7 @@ def cpu_per_job(benchmark, jobs, nodes, policy, **keys):
 
     def replay(table):
         began = time.process_time()
-        result = ksched.evaluate({"p": policy}, table, nodes=nodes, jobs=1, progress=False, **UNSTORED, **keys)
+        result = ksched.evaluate({"p": policy}, table, nodes=nodes, jobs=1, progress=False, **keys)
         benchmark.extra_info["us_per_job"] = round(1e6 * (time.process_time() - began) / len(table))
         return result
 

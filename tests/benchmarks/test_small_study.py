@@ -94,7 +94,7 @@ def test_small_grid(benchmark: BenchmarkFixture, tmp_path: Path) -> None:
     draws = 1 if benchmark.disabled else 8
     (tmp_path / "mine.py").write_text(POLICY, encoding="utf-8")
     (tmp_path / "grid.yaml").write_text(GRID.replace("DRAWS", str(draws)), encoding="utf-8")
-    cpu_s = benchmark.pedantic(run_command, (tmp_path, "compare grid.yaml -j 1 -o out"), rounds=1)
+    cpu_s = benchmark.pedantic(run_command, (tmp_path, "compare grid.yaml --figures -j 1 -o out"), rounds=1)
     benchmark.extra_info["cpu_s"] = round(cpu_s, 1)
     assert len(list(tmp_path.glob("out/runs/*/run.json"))) == 8 * draws
     assert (tmp_path / "out/report/figures/sweep-load.pdf").is_file()
