@@ -9,6 +9,7 @@ import pytest
 import ksched
 from ksched import Framework
 from ksched.cluster.controllers.jobs.job import JobController
+from ksched.cluster.kubelet.execution.progress import WorkProgress
 from ksched.cluster.scheduler import shortages
 from ksched.framework import Status
 from ksched.runs import drivers, slowness
@@ -167,3 +168,13 @@ def test_observable_writes_stay_without_a_cycle_and_a_sync_each():
     assert syncs.call_count - reconciliations.call_count > 5 * JOBS
     with patch("ksched.cluster.controllers.jobs.job._wait_as_before", return_value=False):
         assert_same(result, replay(preset="realistic", **PLAIN), "control_plane")
+
+
+def test_an_arrival_or_an_end_looks_at_no_waiting_job(monkeypatch):
+    """The oldest jobs are the longest, so they wait for all others."""
+    monkeypatch.setenv("KSCHED_PLAIN", "table-loop")
+    jobs = pd.DataFrame({"job": range(JOBS), "submit": range(JOBS), "run": range(2 * JOBS, JOBS, -1), "cpu": 1})
+    nodes = pd.DataFrame({"name": ["a"], "cpu": 2})
+    with counting(WorkProgress, "is_executing") as is_executing:
+        ksched.evaluate({"p": "ShortestJobFirst"}, jobs, nodes=nodes, jobs=1, progress=False)
+    assert JOBS <= is_executing.call_count < 3 * JOBS

@@ -5,7 +5,7 @@ Times are read from the pod's clock: virtual time, or the work it has done where
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -151,6 +151,10 @@ class WorkProgress:
         """Test whether a pod's process is working toward its end."""
         run = self._runs.get(uid)
         return run is not None and run.until is None and run.left is not None and self._elapsed(run) < run.left
+
+    def executing(self) -> Iterator[str]:
+        """Iterate over the uids of the pods for which that holds."""
+        return filter(self.is_executing, self._runs)
 
     def is_done(self, uid: str) -> bool:
         """Test whether a pod's process has done all its work."""
