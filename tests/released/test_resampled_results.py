@@ -42,6 +42,7 @@ BACKLOG = "0.17.0/backlog"
 GANGS = "0.17.0/gangs"
 POWER_MODEL = "0.17.0/power_model"
 SPEED_SIGNAL = "0.17.0/speed_signal"
+CRASH = "0.18.0/crash"
 TRACE_HASHES = {
     "columns": "d7fd0e837de50fa64967ce2bd7f29d401cde4603ad657e9f0e4902a39fab5c22",
     "speeds": "a3e30168836dedf6e68eaef073ad55399e536d3cc35be8ddb2118c898823df6c",
@@ -227,7 +228,7 @@ def test_the_patches_are_written_again_without_the_trace(folder, tmp_path):
     assert requests_in(results / "report/requests/KRR/undo")["web", "proxy"] == {"cpu": "500m", "memory": "500Mi"}
 
 
-@samples(DECISION_TIME)
+@samples(DECISION_TIME, CRASH)
 def test_request_counts_that_were_not_stored_are_replayed(folder):
     keys = ["run_id", "metric", "part"]
     then = pd.read_csv(folder / "per_run.csv", dtype=dict.fromkeys(keys, "str")).fillna({"part": ""})
@@ -395,3 +396,24 @@ def test_a_stored_job_follows_the_speed_of_its_node(folder):
     """On the large node, it does 100 s of its work, stalls for 100 s, and does the other 50 s at half speed."""
     assert stored_jobs(folder, "default").loc["a", "jct_s"] == 300
     assert stored_jobs(folder, "best-fit").loc["a", "jct_s"] == 150
+
+
+@samples(CRASH)
+def test_decisions_that_were_not_stored_are_replayed_and_explained(folder):
+    run = run_of(folder, "packs", 1)
+    assert not (run.folder / "decisions.parquet").exists()
+    pod = max(run.rows("pods"), key=lambda row: row["t_scheduled_us"] or 0)
+    explained = ksched.explain_run(run.folder, pod["pod"], run_code=True)
+    assert not isinstance(explained, StoredExplanation)
+    assert explained.decision.node == pod["node"]
+
+
+@samples(CRASH)
+def test_results_without_decisions_and_inputs_answer_from_their_pods(folder, tmp_path):
+    results = shutil.copytree(folder / "results", tmp_path / "results")
+    run = run_of(tmp_path, "packs", 1)
+    pod = run.rows("pods")[-1]
+    assert json.loads(command("explain", run.folder, "--pod", pod["pod"], "-o", "json"))["node"] == pod["node"]
+    assert pod["node"] in command("life", run.folder, "--pod", pod["pod"])
+    assert "stored tables" in command("diff", results, "--a", "policy=default", "--b", "policy=packs")
+    assert "packs" in command("report", results, "--no-figures")

@@ -47,6 +47,7 @@ TRACES = {
     "0.15.0": ("9a7b4f9bbb1eb356725e45892c4332b632c43c69bdbd667e091e67fb19bda677", [2, 24, 24]),
     "0.16.0": ("9a7b4f9bbb1eb356725e45892c4332b632c43c69bdbd667e091e67fb19bda677", [2, 24, 24]),
     "0.17.0": ("9a7b4f9bbb1eb356725e45892c4332b632c43c69bdbd667e091e67fb19bda677", [2, 24, 24]),
+    "0.18.0": ("9a7b4f9bbb1eb356725e45892c4332b632c43c69bdbd667e091e67fb19bda677", [2, 24, 24]),
 }
 """Content hash, and the numbers of nodes, workloads and pods."""
 
