@@ -65,15 +65,14 @@ def replayed(path):
     """Replay the jobs with an example. Return each pod's node and times, and what the plugin recorded."""
     name = path.stem.partition("-")[2]
     reference = f"{path}:{name}"
-    settings = {
+    policy, keys = {
         "Caches": ("default", {"run_time": {"model": reference}}),
         "LeastUsed": (reference, {"usage": {"cpu": {"share": 0.5}}}),
         "MicroVm": ("default", {"cluster": {"runtime": {"name": reference}}}),
         "Fast": (reference, _CALLING),
         "Near": (reference, _CALLING),
         "LeastCarbon": (reference, _WITH_SIGNALS),
-        "SsdFirst": (reference, _WITH_DISKS),
-        "first_study-Ssd": (reference, _WITH_DISKS),
+        **dict.fromkeys(("Ssd", "SsdFirst"), (reference, _WITH_DISKS)),
         "PodCap": ({"filter": [reference], "args": {"PodCap": {"pods": 3}}}, {}),
         "Relieve": ("default", {"autoscaling": {"descheduler": {"interval": "2m", "strategies": {reference: None}}}}),
         "Roomy": (reference, _KARPENTER),
@@ -82,8 +81,7 @@ def replayed(path):
         "Warmest": (reference, _WITH_FUNCTIONS | {"run_time": {"model": f"{path}:ColdStarts"}} | _ESTIMATES),
         "Worth": (reference, _KARPENTER),
         **dict.fromkeys(("FreeNow", "P95", "PastFits", "ReallyFree"), (reference, _MEASURED)),
-    }
-    policy, keys = settings.get(path.stem) or settings.get(name) or (reference, {})
+    }.get(name, (reference, {}))
     # These releases added no GpuShare here, so a pod could be spread over devices. That result has been corrected.
     policy = ({"profile": policy} if isinstance(policy, str) else policy) | {"disable": ["GpuShare"]}
     keys = {"trace": pd.DataFrame(JOBS), "nodes": pd.DataFrame(NODES), "defaults": "fixed"} | keys
@@ -100,7 +98,7 @@ def placed(path):
     """Schedule pods and nodes with the labels, limits, prices and taints that the examples read. Return their nodes."""
     if not re.search(rf"def ({'|'.join(_POD_LEVEL)})\(", path.read_text(encoding="utf-8")):
         return []
-    if path.stem.endswith(("-LeastCarbon", "first_study-Ssd", "-SsdFirst", "-Warmest")):  # these need further inputs
+    if path.stem.endswith(("-LeastCarbon", "-Ssd", "-SsdFirst", "-Warmest")):  # these need further inputs
         return []
     nodes = [
         make_node("ssd", cpu=8, memory="16Gi", labels={"disktype": "ssd"}),
