@@ -16,6 +16,12 @@ import yaml
 from tests.e2e.conftest import Cli
 
 HEAD = "apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\n"
+MINE = """class Mine:
+    name = "Mine"
+
+    def score(self, cycle, pod, nodes):
+        return nodes.free("cpu")
+"""
 
 
 def enabled(shown: str, point: str) -> list[str]:
@@ -194,6 +200,17 @@ def test_a_command_or_option_that_does_not_exist_is_exit_code_two(cli: Cli) -> N
         said = cli(*words)
         assert said.code == 2
         assert "Traceback" not in said.err
+
+
+@pytest.mark.slow
+def test_a_stored_policy_finds_its_file_beside_the_original_experiment(cli: Cli) -> None:
+    Path("study").mkdir()
+    Path("study/mine.py").write_text(MINE)
+    experiment = {"name": "x", "policy": {"score": {"mine.py:Mine": 1}}, "trace": {"generate": {"pods": 4, "nodes": 6}}}
+    Path("study/experiment.yaml").write_text(yaml.safe_dump(experiment))
+    assert cli("run", "study/experiment.yaml", "-j", "1", "-o", "out").code == 0
+    (score,) = enabled(cli("profile", "show", "out").out, "score")
+    assert score.endswith("Mine")
 
 
 def test_the_version(cli: Cli) -> None:
