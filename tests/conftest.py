@@ -1,4 +1,4 @@
-"""The markers ``needs``, ``data``, ``sample`` and ``release``, and the isolation of downloads.
+"""The markers ``needs``, ``data``, ``sample``, ``release`` and ``deferred``, and the isolation of downloads.
 
 Tests skip if a program that they need is not on PATH, or fail if KSCHED_REQUIRE_PROGRAMS is set.
 """
@@ -11,6 +11,7 @@ import sys
 import tempfile
 from collections import defaultdict
 from importlib.util import find_spec
+from pathlib import Path
 from random import Random
 
 import pytest
@@ -28,6 +29,7 @@ PACKAGES = {
     "chromium": "Debian's chromium",
     "pdflatex": "Debian's texlive-latex-recommended",
 }
+DEFERRED = set((Path(__file__).parent / "ci/deferred.txt").read_text(encoding="utf-8").splitlines())
 
 # These need forkserver, signals and resource limits.
 collect_ignore = ["docs/test_documents.py", "e2e/run/test_failures.py"] if sys.platform == "win32" else []
@@ -93,6 +95,11 @@ def pytest_collection_modifyitems(config, items):
             # make quick names the test of a changed page, which must run however long it is.
             if config.option.markexpr == "not release" and item.nodeid in config.args:
                 item.own_markers[:] = [mark for mark in item.own_markers if mark.name != "release"]
+
+
+def pytest_itemcollected(item):
+    if item.nodeid in DEFERRED:
+        item.add_marker("deferred")
 
 
 def require(programs):

@@ -1,6 +1,7 @@
 """List the test functions of which CI runs no case: ``python -m tests.ci.release_only [PYTEST ARGUMENTS]``.
 
-Each must name a test of its kind that CI does run, with ``@pytest.mark.release(sampled_by="test_...")``.
+Each must name a test of its kind that CI does run, with ``@pytest.mark.release(sampled_by="test_...")``,
+or be listed in ``deferred.txt``.
 """
 
 import contextlib
@@ -15,13 +16,16 @@ class Collected:
 
     def __init__(self):
         self.in_ci = set()
+        self.deferred = set()
         self.sampled_by = {}
 
     def pytest_collection_finish(self, session):
         for item in session.items:
             function = item.nodeid.partition("[")[0]
             mark = item.get_closest_marker("release")
-            if mark is None:
+            if item.get_closest_marker("deferred"):
+                self.deferred.add(function)
+            elif mark is None:
                 self.in_ci.add(function)
             else:
                 self.sampled_by[function] = mark.kwargs.get("sampled_by")
@@ -39,7 +43,9 @@ def main(arguments):
     for function, sample in tests.sampled_by.items():
         if function in tests.in_ci:
             continue
-        if sample in names_in_ci:
+        if function in tests.deferred:
+            print(f"{function}: deferred")
+        elif sample in names_in_ci:
             print(f"{function}: sampled by {sample}")
         else:
             unsampled.append(function)

@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.ci.defer import DEFERRED
+
 TEST = "tests/swarm/test_etcd_swarm.py::test_nothing_etcd_promises_is_broken"
 
 
@@ -25,6 +27,18 @@ def test_a_sample_runs_in_ci_and_the_rest_before_a_release():
 @pytest.mark.slow
 def test_make_quick_runs_a_release_case_that_it_names():
     assert collected("not release", "[25]") == ["[25]"]
+
+
+@pytest.mark.slow
+def test_a_deferred_test_leaves_ci_but_not_make_quick():
+    name = DEFERRED.read_text(encoding="utf-8").splitlines()[0]
+
+    def is_selected(expression):
+        command = [sys.executable, "-m", "pytest", "--collect-only", "-m", expression, name]
+        return subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True).returncode == 0
+
+    assert not is_selected("not deferred")
+    assert is_selected("not release")
 
 
 def release_only(*arguments):
