@@ -21,6 +21,8 @@ ALWAYS_IN_CI = (
     "tests/combinations/",
     # Stored data of every release must open.
     "tests/released/",
+    # The lines of the page's scripts and styles are not recorded.
+    "tests/e2e/report/test_browser.py",
     "tests/docs/test_documents.py::test_what_a_document_shows_happens[README.md]",
     "tests/docs/test_documents.py::test_what_a_document_shows_happens[docs/first-study.md]",
 )
