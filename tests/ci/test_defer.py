@@ -6,8 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.ci.defer import DEFERRED, Suite, defer
+from tests.ci.defer import Suite, defer
 from tests.ci.executed_lines import Record, read_records
+from tests.conftest import DEFERRED
+from tests.released.last_release import functions_in
 
 ROOT = Path(__file__).parents[2]
 
@@ -50,10 +52,10 @@ def test_a_fixture_leaves_with_its_last_user_unless_only_it_executes_a_line(line
 
 
 def test_each_deferred_test_exists():
-    for name in DEFERRED.read_text(encoding="utf-8").splitlines():
+    functions = functions_in(ROOT)
+    for name in sorted(DEFERRED):
         file, *_, function = name.partition("[")[0].split("::")
-        source = (ROOT / file).read_text(encoding="utf-8")
-        assert f"def {function}(" in source, f"rename or remove it in {DEFERRED}"
+        assert (file, function) in functions, "rename or remove it in tests/ci/deferred.txt"
 
 
 RECORDED = """

@@ -7,15 +7,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.ci.defer import DEFERRED
+from tests.conftest import DEFERRED
 
 TEST = "tests/swarm/test_etcd_swarm.py::test_nothing_etcd_promises_is_broken"
 
 
-def collected(expression, case=""):
-    command = [sys.executable, "-m", "pytest", "--collect-only", "-q", "-m", expression, TEST + case]
+def collected(expression, case="", test=TEST):
+    command = [sys.executable, "-m", "pytest", "--collect-only", "-q", "-m", expression, test + case]
     lines = subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True, text=True).stdout.splitlines()
-    return [line.removeprefix(TEST) for line in lines if line.startswith(TEST)]
+    return [line.removeprefix(test) for line in lines if line.startswith(test)]
 
 
 @pytest.mark.slow
@@ -31,14 +31,9 @@ def test_make_quick_runs_a_release_case_that_it_names():
 
 @pytest.mark.slow
 def test_a_deferred_test_leaves_ci_but_not_make_quick():
-    name = DEFERRED.read_text(encoding="utf-8").splitlines()[0]
-
-    def is_selected(expression):
-        command = [sys.executable, "-m", "pytest", "--collect-only", "-m", expression, name]
-        return subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True).returncode == 0
-
-    assert not is_selected("not deferred")
-    assert is_selected("not release")
+    name = min(DEFERRED)
+    assert collected("not deferred", test=name) == []
+    assert collected("not release", test=name) == [""]
 
 
 def release_only(*arguments):
