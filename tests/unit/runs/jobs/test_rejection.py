@@ -2,6 +2,7 @@
 
 import pytest
 
+from ksched.traces.schema import NodeEventKind
 from tests.unit.experiments.small import GIB, S, columns, make_trace, run_one
 
 pytestmark = pytest.mark.slow
@@ -99,6 +100,16 @@ def test_unequal_pods_count_on_the_nodes_that_an_autoscaler_could_add(tmp_path):
 def test_a_job_waits_for_a_node_that_joins_later(tmp_path):
     make_trace(tmp_path, [TOO_LARGE], [{}, TOO_LARGE | {"t_add": 50 * S}])
     assert columns(run_one(tmp_path, TIMED), "jobs", "state", "t_start_us") == [("completed", 50 * S)]
+
+
+def test_a_job_waits_for_a_node_that_returns_but_not_after_it_has_left_again(tmp_path):
+    kinds = {100: NodeEventKind.REMOVE, 300: NodeEventKind.ADD, 400: NodeEventKind.REMOVE}
+    events = [{"t": seconds * S, "node_id": 1, "kind": kind.value} for seconds, kind in kinds.items()]
+    keeps_first_node_busy = {"run_us": 900 * S, "memory_b": 2 * GIB}
+    pods = [keeps_first_node_busy, TOO_LARGE | {"t_submit": 200 * S}, TOO_LARGE | {"t_submit": 500 * S}]
+    make_trace(tmp_path, pods, [{}, TOO_LARGE | {"memory_b": GIB}], node_events=events)
+    jobs = columns(run_one(tmp_path, TIMED, policy="fcfs"), "jobs", "t_start_us", "reason")
+    assert jobs == [(0, None), (300 * S, None), (None, "Rejected: Insufficient cpu")]
 
 
 @pytest.mark.parametrize(("cores", "state"), [(4, "completed"), (1, "never_started")])
