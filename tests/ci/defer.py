@@ -5,13 +5,13 @@ others take MINUTES on two cores. A test stays if it is the last one of its file
 """
 
 import argparse
-import re
 from collections import Counter
 from pathlib import Path
 
 import numpy as np
 
 from tests.ci.executed_lines import read_records
+from tests.ci.release_only import collect
 
 TESTS = Path(__file__).resolve().parents[1]
 DEFERRED = TESTS / "ci/deferred.txt"
@@ -84,12 +84,6 @@ def defer(suite, seconds, samples=frozenset()):
     return sorted(deferred)
 
 
-def sample_functions():
-    """Return the tests that stand for a ``release`` test in CI."""
-    sources = [path.read_text(encoding="utf-8") for path in TESTS.rglob("test_*.py")]
-    return {name for source in sources for name in re.findall(r'sampled_by="(\w+)"', source)}
-
-
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("folder", type=Path)
@@ -97,7 +91,8 @@ def main():
     options = parser.parse_args()
     suite = Suite(read_records(options.folder))
     before = suite.slow_seconds / CORES / 60
-    deferred = defer(suite, options.minutes * 60 * CORES, sample_functions())
+    samples = set(collect().sampled_by.values())
+    deferred = defer(suite, options.minutes * 60 * CORES, samples)
     DEFERRED.write_text("".join(f"{name}\n" for name in deferred), encoding="utf-8")
     after = suite.slow_seconds / CORES / 60
     print(f"{len(deferred)} tests are deferred; the slow tests take {after:.0f} minutes instead of {before:.0f}")

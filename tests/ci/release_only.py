@@ -31,13 +31,17 @@ class Collected:
                 self.sampled_by[function] = mark.kwargs.get("sampled_by")
 
 
-def main(arguments):
+def collect(arguments=()):
     tests = Collected()
     with contextlib.redirect_stdout(io.StringIO()) as output:
         status = pytest.main(["--collect-only", "-qq", "-m", "", *arguments], plugins=[tests])
     if status != pytest.ExitCode.OK:
         sys.exit(f"pytest could not collect the tests:\n{output.getvalue()}")
+    return tests
 
+
+def main(arguments):
+    tests = collect(arguments)
     names_in_ci = {function.rpartition("::")[2] for function in tests.in_ci}
     unsampled = []
     for function, sample in tests.sampled_by.items():
