@@ -1,3 +1,3 @@
 """The version of ksched. The package metadata, ``ksched --version`` and ``run.json`` take it from here."""
 
-__version__ = "0.18.0"
+__version__ = "0.19.0.dev0"
