@@ -138,6 +138,10 @@ class Metric:
         if not self.meaning:
             object.__setattr__(self, "meaning", " ".join((inspect.getdoc(self.function) or "").split()))
 
+    def __eq__(self, other: object) -> bool:
+        """Compare as dictionaries do, in which one NaN equals itself. From Python 3.13, a dataclass's does not."""
+        return isinstance(other, Metric) and vars(self) == vars(other)
+
     def __reduce_ex__(self, protocol: SupportsIndex) -> str | tuple[Any, ...]:
         """Pickle one of ksched's by reference. Its function is a closure, or the decorator has taken its name."""
         if has_shipped_code(self):

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import importlib.metadata
 import math
+import pickle
+from dataclasses import replace
 from pathlib import Path
 
 import numpy as np
@@ -14,7 +16,7 @@ from ksched.errors import InputError, PluginError
 from ksched.report import RunTables, all_metrics, find_metric, metric
 from ksched.report.metrics import outcomes
 from ksched.report.metrics.outcomes import BUILT_IN
-from ksched.report.metrics.registry import percentile
+from ksched.report.metrics.registry import percentile, shipped_metrics, unaltered_names
 from tests.unit.messages import pattern
 
 from .fabricated import small_run
@@ -287,3 +289,10 @@ def test_percentiles_are_those_of_numpy(count):
     for percent in (50, 95, 99, 99.9):
         assert percentile(values, percent) == np.percentile(values, percent)
     assert np.isnan(percentile(np.append(values, np.nan), 50))
+
+
+def test_a_copy_of_a_shipped_metric_is_unaltered_until_it_is_changed():
+    shipped = shipped_metrics()
+    copies = pickle.loads(pickle.dumps([replace(one) for one in shipped.values()]))
+    assert unaltered_names(copies) == set(shipped)
+    assert not unaltered_names(replace(one, parts_default=-1.0) for one in copies)
