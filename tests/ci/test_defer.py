@@ -82,7 +82,8 @@ def test_subprocess():
 
 @pytest.mark.skipif(sys.version_info < (3, 12), reason="needs sys.monitoring")
 @pytest.mark.slow
-def test_lines_are_charged_to_the_test_or_fixture_that_executes_them(tmp_path):
+def test_lines_are_charged_to_the_test_or_fixture_that_executes_them(tmp_path, monkeypatch):
+    monkeypatch.delenv("PYTHONPATH", raising=False)  # it has the probe if this test is being recorded
     (tmp_path / "test_recorded.py").write_text(RECORDED)
     plugin = ["-p", "tests.ci.executed_lines", f"--record-lines={tmp_path}"]
     command = [sys.executable, "-m", "pytest", "-c", "pyproject.toml", "-m", "", *plugin, tmp_path]

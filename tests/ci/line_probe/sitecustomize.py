@@ -19,11 +19,13 @@ def watch(offsets_path, marks_path):
     with open(marks_path, "r+b") as file:
         marks = mmap.mmap(file.fileno(), 0)
 
+    disable = sys.monitoring.DISABLE  # lines still run at exit, when this module's globals are gone
+
     def mark(code, line):
         offset = offsets.get(code.co_filename)
         if offset is not None and code.co_flags & _IS_FUNCTION:
             marks[offset + line] = 1
-        return sys.monitoring.DISABLE
+        return disable
 
     tool = sys.monitoring.COVERAGE_ID
     sys.monitoring.use_tool_id(tool, "line probe")
