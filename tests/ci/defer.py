@@ -21,10 +21,16 @@ ALWAYS_IN_CI = (
     "tests/combinations/",
     # Stored data of every release must open.
     "tests/released/",
-    # The lines of the page's scripts and styles are not recorded.
+    # Decisions must equal those of Kubernetes.
+    "tests/conformance/",
+    # Users' files, consent and credentials must be safe.
+    "tests/e2e/run/test_own_files.py",
+    "tests/e2e/report/test_moved_results.py",
+    "tests/e2e/scheduler/test_credentials.py",
+    # These check files whose lines are not recorded: the page's scripts and styles, the manual and CI itself.
     "tests/e2e/report/test_browser.py",
-    "tests/docs/test_documents.py::test_what_a_document_shows_happens[README.md]",
-    "tests/docs/test_documents.py::test_what_a_document_shows_happens[docs/first-study.md]",
+    "tests/docs/",
+    "tests/ci/",
 )
 
 
