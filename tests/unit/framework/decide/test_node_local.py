@@ -319,3 +319,22 @@ def test_caches_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     (cache,) = fw.evaluation.args
     assert len(cache.entries) <= 4
     assert len(cache.columns) <= 16
+
+
+def test_a_cached_score_that_is_outdated_for_one_node_is_noticed() -> None:
+    by_node = np.array([10, 20, 30])
+
+    class Outdated:
+        name = "Outdated"
+        node_local = True
+
+        def score(self, cycle, pod, nodes):
+            return by_node[nodes.rows]
+
+    fw = framework(table_of("abc"), Outdated)
+    fw.verify_node_local()
+    view = pod("x")
+    assert fw.schedule(view).node == "c"
+    by_node[1] = 40
+    with pytest.raises(PluginError, match="its score for node b depends on other nodes or on earlier calls"):
+        fw.schedule(view)
