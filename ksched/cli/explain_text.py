@@ -19,6 +19,7 @@ from ksched.common.points import points_text
 from ksched.common.terminal import Console, indented, plain_table
 from ksched.experiments.inspection.manifests.missing import command
 from ksched.experiments.inspection.stored_explanation import StoredExplanation
+from ksched.framework.explain.lead import lead_of
 from ksched.framework.status import Code
 
 if TYPE_CHECKING:
@@ -240,6 +241,5 @@ def _choice(explanation: Explanation, seed: int | None) -> Text:
     if decision.tied > 1:
         by = "" if seed is None else f" (seed {seed})"
         return text.append(f", drawn{by} from {nouns.count(decision.tied, 'node')} with {total} points")
-    beaten = next(name for name in explanation.ranking()["node"] if name != decision.node)
-    ahead = points_text(explanation.ranking()["total"].iloc[0] - explanation.ranking()["total"].iloc[1])
-    return text.append(f" with {total} points, {ahead} ahead of {beaten}")
+    lead = lead_of(decision)
+    return text.append(f" with {total} points, {points_text(lead.points)} ahead of {lead.runner_up}")

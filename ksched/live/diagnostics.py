@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import re
 import time
+import traceback
 from collections.abc import Callable
+from pathlib import Path
 
 from ksched.errors import KschedError
 
@@ -40,6 +42,12 @@ def describe(error: BaseException) -> str:
     """Format an exception as one line that fits in a pod's condition."""
     text = str(error) if isinstance(error, KschedError) else f"{type(error).__name__}: {error}"
     return "; ".join(line.strip() for line in without_credentials(text).splitlines())[:_MAX_LENGTH]
+
+
+def describe_with_place(error: BaseException) -> str:
+    """Format an unforeseen exception, with the file and line that raised it."""
+    place = traceback.extract_tb(error.__traceback__)[-1]
+    return f"{describe(error)} ({Path(place.filename).name}:{place.lineno})"
 
 
 def without_credentials(text: str) -> str:

@@ -8,14 +8,10 @@ from typing import cast
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, ProcessCollector
 
-from ksched.cluster.apiserver.informer import Informer
 from ksched.cluster.scheduler.scheduler import Scheduler
 from ksched.framework import Decision, Outcome
 from ksched.live.clock import RealKernel
 from ksched.live.observer import Observer
-from ksched.live.recovery import RecoveringFramework
-from ksched.objects import Pod
-from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.units import SECOND
 
 _QUEUES = ("active", "backoff", "unschedulable", "gated")
@@ -38,6 +34,16 @@ def export_leadership(registry: CollectorRegistry, lease_name: str, is_leader: C
 
 def _doubling(first: float, count: int) -> Sequence[float]:
     return [first * 2**power for power in range(count)]
+
+
+class RebuildMetric(Observer):
+    """Counts the errors after which the scheduler was built again. kube-scheduler has no such metric."""
+
+    def __init__(self, registry: CollectorRegistry) -> None:
+        self._rebuilds = Counter("ksched_rebuilds_total", "Rebuilds of the scheduler.", registry=registry)
+
+    def rebuilding(self) -> None:
+        self._rebuilds.inc()
 
 
 class SchedulerMetrics(Observer):
@@ -80,11 +86,6 @@ class SchedulerMetrics(Observer):
     def attach(self, scheduler: Scheduler) -> None:
         self._scheduler = scheduler
         self._queued_ns.clear()  # each scheduler has its own clock
-        scheduler.on_decision.append(self._decided)
-        for framework in scheduler.frameworks.values():
-            cast(RecoveringFramework, framework).on_enqueue.append(lambda pod: self._start_clock(pod.uid))
-        if scheduler.jobs is not None:
-            cast("Informer[Pod]", scheduler.pods).add_handler(self._observe, lambda old, new: self._observe(new))
         for queue in _QUEUES:
             self._pending.labels(queue).set_function(partial(self._queue_length, queue))
         # rate() would miss the first increase of a series that does not start at zero.
@@ -107,19 +108,12 @@ class SchedulerMetrics(Observer):
     def forget(self, uid: str) -> None:
         self._queued_ns.pop(uid, None)
 
-    def _start_clock(self, uid: str) -> None:
+    def enqueued(self, uid: str) -> None:
         """Note a pod's first entry into the active queue. Like upstream, this leaves out the time behind a gate."""
         kernel = cast(RealKernel, self._scheduler.state.kernel)
         self._queued_ns.setdefault(uid, kernel.real_time())
 
-    def _observe(self, pod: Pod) -> None:
-        """Start the clock of a pod under a job policy, which has a queue of its own before the scheduler's."""
-        if pod.spec.node_name or pod.spec.scheduling_gates:
-            return
-        if (pod.spec.scheduler_name or DEFAULT_SCHEDULER) in self._scheduler.frameworks:
-            self._start_clock(pod.metadata.uid or "")
-
-    def _decided(self, decision: Decision) -> None:
+    def decided(self, decision: Decision) -> None:
         self._algorithm_duration.observe(self._seconds_since(decision.time_ns))
         if decision.post_filter or decision.victims:
             self._preemptions.inc()

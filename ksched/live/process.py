@@ -8,7 +8,7 @@ import sys
 import time
 import warnings
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING, TextIO
 
 from ksched.common.warning_record import warning_line
@@ -33,8 +33,9 @@ class Process:
         self._write(sys.stdout, message)
 
     def warn(self, message: str) -> None:
-        """Write any other message to standard error."""
-        self._write(sys.stderr, message)
+        """Write any other message to standard error. If that fails, there is nowhere left to report it."""
+        with suppress(OSError):
+            self._write(sys.stderr, message)
 
     def _write(self, stream: TextIO, message: str) -> None:
         prefix = f"{micro_time(time.time())} " if self._has_timestamps else ""

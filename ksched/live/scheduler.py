@@ -6,7 +6,6 @@ import asyncio
 import gc
 import sys
 import time
-import traceback
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Hashable, Iterable, Iterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
@@ -25,16 +24,17 @@ from ksched.common.randomness import text_key
 from ksched.common.times import format_timestamp
 from ksched.errors import KschedError
 from ksched.framework import Decision, SchedulerConfiguration
+from ksched.framework.explain.lead import describe_lead
 from ksched.framework.kubernetes.version import known_versions
 from ksched.live.api import Rehearsal, RemoteApi
 from ksched.live.clock import RealKernel
 from ksched.live.connection import Connection
-from ksched.live.diagnostics import RepeatFilter, describe
+from ksched.live.diagnostics import RepeatFilter, describe_with_place
 from ksched.live.events import Events
 from ksched.live.inputs import Attach
 from ksched.live.kubeconfig import Kubeconfig
 from ksched.live.leadership import Leadership, SideLoop
-from ksched.live.observer import Observer
+from ksched.live.observer import Observer, Observers
 from ksched.live.parsing import Parser
 from ksched.live.permissions import check_move_permissions
 from ksched.live.preemption_guard import PreemptionGuard
@@ -46,6 +46,7 @@ from ksched.live.watchdog import Watchdog
 from ksched.objects import Pod
 from ksched.objects.gpu import allowed_models
 from ksched.objects.machinery.base import forget_results
+from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.sim.kernel import Kernel
 from ksched.tables import ExpectedPod, NodeTable, PodView, SpecInfo
 from ksched.tables.memo import clear_memos
@@ -66,7 +67,7 @@ class Lines(Observer):
     def scheduled(self, decision: Decision) -> None:
         """Log ``default/web-1 -> n3: 14 points ahead of n1 (NodeResourcesFit +14)``."""
         self._waiting.pop(decision.pod.uid, None)
-        self._log(f"{decision.pod.key} -> {decision.node}: {lead(decision)}")
+        self._log(f"{decision.pod.key} -> {decision.node}: {describe_lead(decision)}")
 
     def failed(self, decision: Decision, message: str) -> None:
         """Log ``default/web-2 waits: 0/3 nodes are available: ...``."""
@@ -85,20 +86,6 @@ class Lines(Observer):
     def stopped(self, pod: PodView, note: str) -> None:
         """Log ``default/web-1 is evicted from n3 by Consolidate: moves to n1``."""
         self._log(f"{pod.key} is {note}")
-
-
-def lead(decision: Decision) -> str:
-    """Describe the chosen node's lead over the next, by plugin."""
-    if decision.feasible == 1 or len(decision.top) < 2:
-        return "the only feasible node"
-    if decision.tied > 1:
-        return f"one of {decision.tied} equally good nodes"
-    best, second = decision.top[:2]
-    parts = {name: points - second.scores.get(name, 0) for name, points in best.scores.items()}
-    most = sorted((part for part in parts.items() if part[1]), key=lambda part: -abs(part[1]))
-    why = ", ".join(f"{name} {points:+d}" for name, points in most)
-    ahead = best.total - second.total
-    return f"{ahead} {'point' if ahead == 1 else 'points'} ahead of {second.node} ({why})"
 
 
 Configure = Callable[[str | None], SchedulerConfiguration]
@@ -120,11 +107,11 @@ async def schedule(
     Without a ``lease`` nothing is written to the cluster, and the log ends with a comparison with the real placements.
     """
     warn = process.warn
-    recorders: list[Observer] = [Lines(process.log)]
+    observers: list[Observer] = [Lines(process.log)]
     if process.registry is not None:
-        from ksched.live.metrics import SchedulerMetrics  # only this needs prometheus_client
+        from ksched.live.metrics import RebuildMetric, SchedulerMetrics  # only these need prometheus_client
 
-        recorders.append(SchedulerMetrics(process.registry))
+        observers += [SchedulerMetrics(process.registry), RebuildMetric(process.registry)]
 
     with Watchdog(warn) as watchdog, first_error():
         process.health.liveness = watchdog.liveness
@@ -134,21 +121,21 @@ async def schedule(
             if lease is None:
                 warn("nothing is written to the cluster")
                 comparison = ShadowComparison(warn)
-                recorders.append(comparison)
+                observers.append(comparison)
                 stack.callback(comparison.log_summary)
             else:
                 allows_moves = await check_move_permissions(connection, configuration, warn)
                 leadership = await stack.enter_async_context(_leading(connection.kubeconfig, lease, watchdog, process))
                 connection.may_write = leadership.is_leader
                 events = Events(connection)
-                recorders.append(events)
+                observers.append(events)
                 tasks = await stack.enter_async_context(asyncio.TaskGroup())
                 tasks.create_task(events.run())
             scheduler = LiveScheduler(
                 connection,
                 configuration,
                 warn,
-                recorders,
+                observers,
                 writes=lease is not None,
                 allows_moves=allows_moves,
                 attach=attach,
@@ -198,7 +185,7 @@ class LiveScheduler:
         connection: Connection,
         configuration: SchedulerConfiguration,
         warn: Callable[[str], object],
-        recorders: Sequence[Observer] = (),
+        observers: Sequence[Observer] = (),
         *,
         writes: bool,
         allows_moves: bool = True,
@@ -209,7 +196,9 @@ class LiveScheduler:
         self._connection = connection
         self._configuration = configuration if writes else _without_pre_bind(configuration)
         self._warn = RepeatFilter(warn)
-        self._recorders = recorders
+        self._warn_always = warn
+        self._rebuilds = 0
+        self._observers = Observers(observers, self._warn)
         self._api_type = RemoteApi if writes else Rehearsal
         self._is_rate_limited = writes and configuration.client_connection is not None
         self._parser = Parser(self._warn)
@@ -260,8 +249,9 @@ class LiveScheduler:
             with warning_after_decisions(scheduler, self._warn):
                 await kernel.run_forever()
         except Exception as error:
-            place = traceback.extract_tb(error.__traceback__)[-1]
-            self._warn(f"rebuilding the scheduler after {describe(error)} ({Path(place.filename).name}:{place.lineno})")
+            self._rebuilds += 1
+            self._warn_always(f"rebuilding the scheduler after {describe_with_place(error)}; rebuild {self._rebuilds}")
+            self._observers.rebuilding()
             raise _RebuildError from error
         finally:
             self._scheduler = None
@@ -283,27 +273,46 @@ class LiveScheduler:
         guard = PreemptionGuard(scheduler, self._warn)
         for framework in _frameworks(scheduler):
             framework.review = guard.review
-        scheduler.recorders.extend([*self._recorders, guard])
-        for recorder in self._recorders:
-            recorder.attach(scheduler)
-            if isinstance(api, Rehearsal):
-                api.on_pod_read.append(recorder.pod_read)
+        self._connect_observers(scheduler, api)
+        scheduler.recorders.append(guard)
         api.before_pods = partial(self._expect, scheduler)
         if scheduler.jobs is not None:
             scheduler.jobs.make_plan = JobRecovery(scheduler, scheduler.jobs, kernel, self._warn).plan
             scheduler.jobs.protect_workloads(allows_moves=self._allows_moves, is_real=True)
             scheduler.jobs.planner.log_warning = self._warn
-            scheduler.jobs.evictions.on_stopped.extend(recorder.stopped for recorder in self._recorders)
 
         def forget(pod: Pod) -> None:
             uid = pod.metadata.uid or ""
-            for recorder in (*self._recorders, guard):
-                recorder.forget(uid)
+            self._observers.forget(uid)
+            guard.forget(uid)
             for framework in _frameworks(scheduler):
                 framework.forget(uid)
 
         cast("Informer[Pod]", scheduler.pods).add_handler(on_delete=forget)
         return scheduler
+
+    def _connect_observers(self, scheduler: Scheduler, api: RemoteApi) -> None:
+        """Subscribe on behalf of all observers, so that none of their code runs unguarded in the scheduler."""
+        observers = self._observers
+        observers.attach(scheduler)
+        scheduler.recorders.append(observers)
+        scheduler.on_decision.append(observers.decided)
+        for framework in _frameworks(scheduler):
+            framework.on_enqueue.append(lambda pod: observers.enqueued(pod.uid))
+        if isinstance(api, Rehearsal):
+            api.on_pod_read.append(observers.pod_read)
+        if scheduler.jobs is None:
+            return
+        scheduler.jobs.evictions.on_stopped.append(observers.stopped)
+
+        # A job policy has a queue of its own before the scheduler's.
+        def seen(pod: Pod) -> None:
+            if pod.spec.node_name or pod.spec.scheduling_gates:
+                return
+            if (pod.spec.scheduler_name or DEFAULT_SCHEDULER) in scheduler.frameworks:
+                observers.enqueued(pod.metadata.uid or "")
+
+        cast("Informer[Pod]", scheduler.pods).add_handler(seen, lambda old, new: seen(new))
 
     def _expect(self, scheduler: Scheduler, pods: Sequence[Pod]) -> None:
         """Give plugins the pods of the cluster as the typical workload, as a replay of its dump does."""

@@ -51,7 +51,6 @@ class ShadowComparison(Observer):
     def attach(self, scheduler: Scheduler) -> None:
         self._profiles = tuple(scheduler.frameworks)
         scheduler.state.candidates = _MAX_CANDIDATES
-        scheduler.on_decision.append(self._decided)
 
     def pod_read(self, pod: Pod) -> None:
         if (pod.spec.scheduler_name or DEFAULT_SCHEDULER) not in self._profiles:
@@ -67,7 +66,7 @@ class ShadowComparison(Observer):
             if choice is not None and result in (_Result.DIFFERENT, _Result.REJECTED):
                 self._log(f"{pod.key} was bound to {node}; the policy chose {choice.node or 'no node'}")
 
-    def _decided(self, decision: Decision) -> None:
+    def decided(self, decision: Decision) -> None:
         # Schedulers break ties at random, so any of the best nodes agrees with the policy.
         best_nodes = [candidate.node for candidate in decision.top[: decision.tied]]
         node = decision.node or decision.nominated_node

@@ -10,9 +10,9 @@ import numpy as np
 
 from ksched.common.encoding import printable
 from ksched.common.nouns import count
-from ksched.common.points import points_text
 from ksched.framework.decide.evaluation import PreFilterOutcome
 from ksched.framework.decisions import Decision, ScoreDetail
+from ksched.framework.explain.lead import describe_lead
 from ksched.framework.explain.obstacles import Obstacle, Shortage, distinct, first, only_on
 from ksched.framework.status import Code, Status
 from ksched.objects import CPU, PODS, shown
@@ -287,22 +287,9 @@ def _why_not(explanation: Explanation, nodes: list[str]) -> str:
 
 
 def _lead(explanation: Explanation) -> str:
-    """Describe the chosen node's lead over the runner-up, by plugin."""
-    decision = explanation.decision
+    """Say why the chosen node won."""
     if explanation.via_nominated:
         return "it was nominated there after preemption"
     if explanation.planned_by:
         return f"planned by {explanation.planned_by}, for several pods at once"
-    if decision.feasible == 1:
-        return "the only feasible node"
-    if decision.tied > 1:
-        return f"one of {decision.tied} equally good nodes"
-    ranking = explanation.ranking().set_index("node")
-    beaten = next(name for name in ranking.index if name != decision.node)
-    lead = ranking.loc[decision.node] - ranking.loc[beaten]
-    parts = lead.drop("total")
-    parts = parts[parts != 0]
-    most = parts.reindex(parts.abs().sort_values(ascending=False, kind="stable").index)
-    detail = ", ".join(f"{plugin} {points_text(points, '+')}" for plugin, points in most.items())
-    unit = "point" if lead["total"] == 1 else "points"
-    return f"{points_text(lead['total'])} {unit} ahead of {beaten} ({detail})"
+    return describe_lead(explanation.decision)

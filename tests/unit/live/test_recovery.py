@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import re
+
 import numpy as np
 import pytest
 
 from ksched.cluster.scheduler.event_handlers import EventHandlers
 from ksched.errors import PluginError
 from ksched.framework import Action, ClusterEvent, EventToRegister, Status, load_configuration
+from ksched.live.observer import Observer
+from ksched.live.scheduler import Lines
 from ksched.objects import parse
 from ksched.testing import Cluster, make_node, make_pod
 
@@ -219,6 +223,48 @@ async def test_an_object_that_breaks_the_cache_is_set_aside_by_a_new_scheduler(m
         await here.says("default/large waits: 0/1 nodes are available: 1 Insufficient cpu")
         assert here.warnings[0].startswith("rebuilding the scheduler after OverflowError: unforeseen")
         assert here.warnings[1:] == ["Pod default/odd is counted by its requests alone: OverflowError: unforeseen"]
+
+
+class Broken(Observer):
+    """Raises at every notification."""
+
+    def __getattribute__(self, name):
+        raise BrokenPipeError(name)
+
+
+@in_loop
+async def test_an_observer_that_raises_stops_neither_the_scheduler_nor_other_observers() -> None:
+    async with live(cpu="2") as here:
+        after = []
+        scheduler = await here.schedule(observers=[Broken(), Lines(after.append)])
+        await here.create(make_pod("small", cpu=1))
+        await here.create(make_pod("large", cpu=2))
+        await until(lambda: len(after) == 2, after)
+        assert sorted(line.split(":")[0] for line in after) == ["default/large waits", "default/small -> n0"]
+        assert_not_rebuilt(here, scheduler)
+        lost = {re.search(r"lost after BrokenPipeError: (\w+)", warning)[1] for warning in here.warnings}
+        assert lost == {"attach", "enqueued", "decided", "scheduled", "failed"}
+
+
+@in_loop
+async def test_each_rebuild_is_logged_and_counted() -> None:
+    registry = pytest.importorskip("prometheus_client").CollectorRegistry()
+    from ksched.live.metrics import RebuildMetric
+
+    def fail():
+        raise OverflowError("unforeseen")
+
+    async with live() as here:
+        await here.schedule(observers=[RebuildMetric(registry)])
+        assert registry.get_sample_value("ksched_rebuilds_total") == 0
+        for number in (1, 2):
+            scheduler = here.running.current
+            scheduler.on_decision.append(lambda decision: fail())
+            await here.create(make_pod(f"p{number}"))
+            await until(lambda old=scheduler: here.running.current not in (None, old), "a new scheduler")
+            await here.says(f"default/p{number} -> n0")
+        assert [warning.rpartition("; ")[2] for warning in here.warnings] == ["rebuild 1", "rebuild 2"]
+        assert registry.get_sample_value("ksched_rebuilds_total") == 2
 
 
 def test_a_simulation_still_ends() -> None:
