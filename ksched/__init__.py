@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from ksched.experiments import run_experiment as run_experiment
     from ksched.experiments.evaluation import Evaluation as Evaluation
     from ksched.experiments.evaluation import evaluate as evaluate
+    from ksched.experiments.evaluation.stepping import start_trace as start_trace
     from ksched.experiments.inspection.diff import diff as diff
     from ksched.experiments.inspection.divergence import divergences as divergences
     from ksched.experiments.inspection.explain import explain_run as explain_run
@@ -30,7 +31,6 @@ if TYPE_CHECKING:
     from ksched.experiments.inspection.manifests.explain import explain_objects as explain  # noqa: F401
     from ksched.experiments.inspection.session import RunSession as RunSession
     from ksched.experiments.inspection.session import open_run as open_run
-    from ksched.experiments.inspection.session import start_trace as start_trace
     from ksched.experiments.inspection.timing import timing as timing
     from ksched.experiments.study.loading import start_run as start_run
     from ksched.experiments.tuning import tune as tune
@@ -73,7 +73,7 @@ _PUBLIC = {
     "results": "ksched.report.data.runs:results",
     "run_experiment": "ksched.experiments:run_experiment",
     "start_run": "ksched.experiments.study.loading:start_run",
-    "start_trace": "ksched.experiments.inspection.session:start_trace",
+    "start_trace": "ksched.experiments.evaluation.stepping:start_trace",
     "timing": "ksched.experiments.inspection.timing:timing",
     "tune": "ksched.experiments.tuning:tune",
 }

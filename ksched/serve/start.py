@@ -14,11 +14,12 @@ from ksched.cluster.controllers.common.events import Recorder
 from ksched.cluster.controllers.config import ControllersConfig
 from ksched.cluster.kubelet import Containerd, KubeletConfig
 from ksched.cluster.scheduler.event_recorder import EventWriter, PodEvent
+from ksched.common.documents import Document
 from ksched.common.times import format_timestamp
 from ksched.errors import InputError
-from ksched.experiments.file import DEFAULT_SEED
+from ksched.experiments.file import read_experiment
 from ksched.experiments.inspection.chosen_policy import choose_policy
-from ksched.experiments.inspection.specs import spec_of_fragments
+from ksched.experiments.study.loading import plan_one_run
 from ksched.framework import SchedulerConfiguration
 from ksched.objects import Node, Pod, default, read_manifests
 from ksched.objects.kinds import DECLARED
@@ -127,14 +128,16 @@ def api_server_alone(epoch: str | None = None) -> Cluster:
 
 
 def from_trace(trace: str, profile: Path | str | None, data: Path | None) -> Simulation:
-    """Build a simulation that replays a trace at its recorded times, starting now."""
+    """Build the simulation that ``ksched.evaluate`` would run of a trace, with a clock that starts now."""
     policy = choose_policy(profile)
-    fragments = {
+    keys = {
+        "name": "served",
         "trace": {"path": str(Path(trace).absolute())} if Path(trace).is_dir() else {"name": trace},
         "policy": policy.fragment.model_dump(exclude_unset=True),
         "cluster": {"epoch": _now(), "apiserver": {"admission": _STRICT.admission}},
     }
-    spec = spec_of_fragments(fragments, DEFAULT_SEED, policy.folder.absolute() / "--trace", data)
+    given = read_experiment(Document(keys, "--trace"), policy.folder.absolute() / "--trace")
+    spec = plan_one_run(given, {}, data)
     simulation = Simulation(spec, lambda done, total: None, setup=replace(setup_of(spec), is_served=True))
     _connect_clients(simulation.cluster)
     _report_system_info(simulation.cluster)

@@ -214,6 +214,7 @@ def _experiment_keys(inputs: Inputs, policies: Any, workload: Any, nodes: Any, k
     if isinstance(keys.get("baseline"), str):
         keys["baseline"] = {"policy": keys["baseline"]}
     options = {key: keys.pop(key) for key in _TRACE_KEYS if key in keys}
+    options = {key: value for key, value in options.items() if value is not None}
     # A name that is also a top-level key, such as `usage`, keeps that meaning.
     reading = {key: keys.pop(key) for key in IMPORT_OPTIONS if key in keys and key not in ExperimentKeys.model_fields}
     if "trace" in axes:

@@ -16,18 +16,16 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from ksched.cluster.scheduler.stepper import Stepper
-from ksched.common.documents import merge
 from ksched.common.encoding import printable
 from ksched.common.garbage import rare_collections
 from ksched.common.plugin_warnings import is_about_plugin, print_new
 from ksched.common.times import parse_duration
 from ksched.errors import InputError
-from ksched.experiments.inline import Inputs
 from ksched.experiments.inspection.chosen_policy import choose_policy
 from ksched.experiments.inspection.queries import detached, explain_next
 from ksched.experiments.inspection.recorded_choices import RecordedChoices, ScheduleCheck, with_decisions
 from ksched.experiments.inspection.reopen import RecordedRun, find_run
-from ksched.experiments.inspection.specs import change_notes, spec_of, spec_of_fragments
+from ksched.experiments.inspection.specs import change_notes, spec_of
 from ksched.framework import Decision, QueuedPod, SchedulerConfiguration, load_configuration
 from ksched.framework.configure.profile import Profile
 from ksched.framework.explain.explanation import Explanation
@@ -357,6 +355,10 @@ class RunSession:
             ('a100-0', 't4-0')
         """
         changed = self._profile(profile)
+        if not isinstance(plugin, type | str | None):
+            name = type(plugin).__name__
+            hint = f"pass plugin={name}, and its arguments as args={{NAME: {{ARGUMENT: VALUE}}}}"
+            raise InputError("plugin= takes a class or a reference, and not an instance", hint=hint)
         if plugin is not None:
             changed = with_plugin(changed, plugin)
         if args:
@@ -444,51 +446,3 @@ def session_of(run: RecordedRun, spec: RunSpec) -> RunSession:
     if run.omits_decisions:
         return RunSession(spec, None, change_notes(run, spec), schedule_of=run)
     return RunSession(spec, RecordedChoices.of(run), change_notes(run, spec))
-
-
-def start_trace(
-    trace: Any,
-    *,
-    nodes: Any = None,
-    policy: Any = None,
-    seed: int = 42,
-    replay: Mapping[str, Any] | None = None,
-    cluster: Mapping[str, Any] | None = None,
-    data: Path | str | None = None,
-) -> RunSession:
-    """Start a run of a trace without an experiment file. Paths are relative to the working directory.
-
-    Args:
-        trace: A workload, as for :func:`ksched.evaluate`.
-        nodes: A node table, which replaces the trace's own nodes.
-        policy: One policy, as for :func:`ksched.evaluate`; by default kube-scheduler's profile.
-        seed: The seed of all random draws.
-        replay: The keys of ``replay`` in an experiment file.
-        cluster: The keys of ``cluster`` in an experiment file.
-        data: The folder of public traces (default: $KSCHED_DATA).
-
-    Returns:
-        The session, paused before its first decision.
-
-    Raises:
-        InputError: An argument is invalid.
-
-    Examples:
-        >>> jobs = [{"submit": 0, "run": 100, "cpu": 4, "mem_gb": 1}]
-        >>> ksched.start_trace(jobs, nodes=[{"name": "a", "cpu": 4, "mem_gb": 16}]).step().node
-        'a'
-    """
-    inputs = Inputs()
-    fragments = {
-        "policy": inputs.submit(policy),
-        "trace": merge(inputs.trace(trace, nodes), {"replay": inputs.plain(replay or {})}),
-        "cluster": inputs.plain(cluster or {}),
-    }
-    replicates = fragments["trace"].get("replicates")
-    if isinstance(replicates, dict) and replicates.get("periods"):
-        hint = "leave 'replicates' out, or choose 'windows' or 'draws'"
-        raise InputError("periods measure a whole replay in a report, and cannot be run one by one", hint=hint)
-    if isinstance(replicates, dict) and not (replicates.get("draws") or replicates.get("cells")):
-        # There is no report to measure a window of the whole replay, so the seed's window is all that runs.
-        fragments["trace"]["replicates"] = {"separate": True, **replicates}
-    return RunSession(spec_of_fragments(fragments, seed, Path("start_trace"), data))

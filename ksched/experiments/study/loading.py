@@ -34,6 +34,7 @@ from ksched.experiments.study.planner import StudyPlanner, run_in_scratch, to_st
 from ksched.experiments.sweep import Sweep, default_output, warn_of_private_changes
 from ksched.experiments.workloads import Workloads
 from ksched.framework.configure.plugin_modules import check_no_plugin_import
+from ksched.runs.run_spec import RunSpec
 from ksched.traces.known_files import is_cluster_dump, is_job_table, refuse_known_file
 from ksched.traces.sources import is_known_trace
 
@@ -202,10 +203,19 @@ def start_run(
     """
     from ksched.experiments.inspection.session import RunSession  # a sweep does without
 
-    data = None if data is None else Path(data)
-    loaded = load_experiment(experiment, data=data)
-    loaded = with_size_axis(loaded, Workloads(loaded.folder, data))
     chosen = {axis: str(value) for axis, value in axes.items()}
     chosen |= {axis: value for axis, _, value in (text.partition("=") for text in only)}
-    plan = make_plan(one_cell(loaded, chosen), data=data, only_draws=True)
-    return RunSession(plan.selected[0])
+    path = Path(experiment)
+    return RunSession(plan_one_run(given_experiment(path, data=data), chosen, data, purpose_of(path)))
+
+
+def plan_one_run(
+    given: Experiment, axes: Mapping[str, str], data: Path | str | None, purpose: Purpose = Purpose.VERDICT
+) -> RunSpec:
+    """Resolve a study as a comparison would, and plan one of its runs. Other ``axes`` have their first value."""
+    data = None if data is None else Path(data)
+    planner = StudyPlanner(given, data=data, purpose=purpose)
+    planner.settle_runs(run_in_scratch)
+    workloads = Workloads(given.folder, data)
+    experiment = with_size_axis(replace(planner.experiment, placed_again=False), workloads)
+    return make_plan(one_cell(experiment, axes), data=data, workloads=workloads, only_draws=True).selected[0]

@@ -8,8 +8,8 @@ import random
 import numpy as np
 import pytest
 
+from ksched import start_trace
 from ksched.errors import PluginError
-from ksched.experiments.inspection.session import start_trace
 from ksched.framework import Cycle, SchedulingQueue
 from ksched.framework.cycle import NodeLocalCycle
 from ksched.framework.queue_view import OtherPodsView

@@ -12,8 +12,8 @@ gymnasium = pytest.importorskip("gymnasium", reason="needs the extra rl")
 from gymnasium.utils.env_checker import check_env  # noqa: E402
 
 import ksched.gym  # noqa: E402
+from ksched import start_trace  # noqa: E402
 from ksched.errors import InputError  # noqa: E402
-from ksched.experiments.inspection.session import start_trace  # noqa: E402
 from tests.unit.experiments.recorded import MOODY, NODES, PODS  # noqa: E402
 from tests.unit.experiments.small import S, experiment_file, make_trace  # noqa: E402
 

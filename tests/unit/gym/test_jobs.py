@@ -15,8 +15,8 @@ gymnasium = pytest.importorskip("gymnasium", reason="needs the extra rl")
 from gymnasium.utils.env_checker import check_env  # noqa: E402
 
 import ksched.gym  # noqa: E402
+from ksched import start_trace  # noqa: E402
 from ksched.errors import InputError, PluginError  # noqa: E402
-from ksched.experiments.inspection.session import start_trace  # noqa: E402
 from ksched.framework.jobs.job_choice import JobChooser  # noqa: E402
 
 JOBS = pd.DataFrame(

@@ -7,9 +7,9 @@ import pandas as pd
 import pytest
 
 import ksched
+from ksched import start_trace
 from ksched.errors import InputError
 from ksched.experiments.inline import Inputs
-from ksched.experiments.inspection.session import start_trace
 from ksched.framework.configure import registry, snapshots
 
 JOBS = pd.DataFrame({"job": ["a", "b", "c"], "submit": [0, 1, 2], "cpu": [2, 2, 4], "mem_gb": 1, "run": [100, 100, 10]})

@@ -8,11 +8,11 @@ import numpy as np
 import pyarrow.parquet as pq
 import pytest
 
+from ksched import RunSession, open_run, start_trace
 from ksched.errors import InputError
 from ksched.experiments import run_experiment
 from ksched.experiments.inspection.explain import explain_run
 from ksched.experiments.inspection.reopen import find_run
-from ksched.experiments.inspection.session import RunSession, open_run, start_trace
 from ksched.experiments.study.loading import start_run
 from ksched.runs.recording.columns import write_table
 from tests.unit.experiments.recorded import MOODY, PARTING, POLICIES, record

@@ -5,9 +5,9 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
+from ksched import start_trace
 from ksched.cli.explain_text import print_explanation
 from ksched.errors import InputError, PluginError
-from ksched.experiments.inspection.session import start_trace
 from ksched.framework import load_configuration
 from ksched.framework.explain.twin import with_plugin
 from ksched.objects import Pod
