@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import math
 import sys
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -15,18 +15,19 @@ from ksched.cli.options import (
     DataFolder,
     ExperimentFile,
     KubernetesOption,
-    ProfileOption,
     RunAxes,
     RunCode,
     RunId,
     TableOrJson,
 )
+from ksched.cli.policy_options import ArgOption, PolicyOption, SchedulerNameOption, given_policy
 from ksched.common.garbage import lasting_objects
 from ksched.errors import InputError
 
 if TYPE_CHECKING:
     from ksched.framework.explain.explanation import Explanation
     from ksched.objects import KubeObject
+    from ksched.runs.policies import Policy
 
 _NODES_LISTED = 10
 _MUCH_YAML = 20_000_000
@@ -54,7 +55,9 @@ def explain(
             "next pod.",
         ),
     ] = "",
-    profile: ProfileOption = None,
+    profile: PolicyOption = None,
+    arg: ArgOption = None,
+    scheduler_name: SchedulerNameOption = None,
     kubernetes: KubernetesOption = None,
     seed: Annotated[int, typer.Option(help="With -f: seed of the tie-break.")] = 0,
     run: RunId = None,
@@ -77,7 +80,8 @@ def explain(
     """Explain a pod's placement: the filter that rejected each node, and every plugin's scores.
 
     Works on a recorded run (ksched explain RESULTS --pod ...) or on manifests (ksched explain -f FILE --pod ...).
-    --profile and --kubernetes apply to manifests. With --node and no pod, it says why Karpenter kept that node.
+    --policy, --arg, --scheduler-name and --kubernetes apply to manifests.
+    With --node and no pod, it says why Karpenter kept that node.
     """
     if (results is None) == (not manifests):
         raise InputError("give either a result directory or manifests with -f", where="ksched explain")
@@ -89,11 +93,11 @@ def explain(
     if results is not None:
         from ksched.experiments.inspection.explain import explain_run
 
-        for option, given in (("profile", profile), ("kubernetes", kubernetes)):
+        of_policy = {"--policy": profile, "--arg": arg, "--scheduler-name": scheduler_name, "--kubernetes": kubernetes}
+        for option, given in of_policy.items():
             if given is not None:
-                raise InputError(
-                    f"a recorded run has its own {option}", where=f"--{option}", hint="this option requires -f"
-                )
+                problem = "a recorded run has its own profile and version of Kubernetes"
+                raise InputError(problem, where=option, hint="this option requires -f")
         explanation = explain_run(
             results,
             pod,
@@ -106,7 +110,12 @@ def explain(
             fit_on=node or (),
         )
     else:
-        explanation = _of_manifests(manifests or [], pod, profile, kubernetes, seed, node or [])
+        policy = given_policy(profile, arg)
+        # Names and plugin files have no schedulerName of their own, whereas no policy at all means kube-scheduler.
+        is_unnamed = profile is not None and scheduler_name is None and not policy.is_explicit
+        explanation = _of_manifests(
+            manifests or [], pod, policy, scheduler_name, is_unnamed, kubernetes, seed, node or []
+        )
     wanted = frozenset(node or explanation.nodes)
     if output == "json":
         typer.echo(json.dumps(as_json(explanation, wanted), indent=2))
@@ -127,9 +136,15 @@ def _of_kept_nodes(results: Path, nodes: list[str], run: str | None, only: list[
 
 
 def _of_manifests(
-    manifests: list[Path], pod: str, profile: str | None, kubernetes: str | None, seed: int, nodes: list[str]
+    manifests: list[Path],
+    pod: str,
+    policy: Policy,
+    scheduler_name: str | None,
+    is_unnamed: bool,
+    kubernetes: str | None,
+    seed: int,
+    nodes: list[str],
 ) -> Explanation:
-    from ksched.experiments.inspection.chosen_policy import choose_policy
     from ksched.experiments.inspection.manifests.explain import explain_manifests
     from ksched.experiments.inspection.manifests.objects import Manifests
     from ksched.framework.kubernetes.version import version_of_nodes
@@ -142,13 +157,18 @@ def _of_manifests(
             by_file[path], queues[path] = _read(path)
     objects: list[KubeObject] = [obj for path in manifests for obj in by_file[path]]
     version = kubernetes or version_of_nodes(objects)
-    completed = complete(choose_policy(profile), ClusterTraits.of_objects(objects), version)
+    traits = ClusterTraits.of_objects(objects)
+    if scheduler_name is not None:  # the name decides which pods get the policy, as in a real cluster
+        traits = replace(traits, scheduler_names=None)
+    completed = complete(policy, traits, version)
     for route in completed.routes:
         typer.echo(route, err=True)
-    configuration = completed.load_scheduler()
+    configuration = completed.load_scheduler().named(scheduler_name)
     try:
         of_kueue = [manifest for own in queues.values() for manifest in own]
-        return explain_manifests(objects, of_kueue, pod, configuration, seed=seed, fit_on=nodes, kubernetes=kubernetes)
+        return explain_manifests(
+            objects, of_kueue, pod, configuration, seed=seed, fit_on=nodes, kubernetes=kubernetes, is_unnamed=is_unnamed
+        )
     except InputError as error:
         # Objects do not record their file, so find the file whose objects alone give the same error.
         for path, own in by_file.items() if error.where is None else ():

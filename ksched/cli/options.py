@@ -26,14 +26,6 @@ KubernetesOption = Annotated[
     str | None,
     typer.Option("--kubernetes", metavar="VERSION", help="The Kubernetes version to model, for example 1.36."),
 ]
-ProfileOption = Annotated[
-    str | None,
-    typer.Option(
-        metavar="POLICY",
-        help="Names such as MostAllocated or A+B, or a file with a KubeSchedulerConfiguration or a policy.",
-        show_default="default",
-    ),
-]
 
 # Options of the commands that re-simulate a stored run.
 RunId = Annotated[str | None, typer.Option(metavar="ID", help="Select a run by its id or an id prefix.")]

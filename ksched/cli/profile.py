@@ -8,7 +8,6 @@ from typing import Annotated
 import typer
 
 from ksched.cli.options import KubernetesOption
-from ksched.errors import InputError
 
 app = typer.Typer(help="Inspect and export scheduler profiles.", no_args_is_help=True)
 
@@ -65,8 +64,6 @@ def export(
     from ksched.framework.configure.used_files import files_read
     from ksched.runs.policies.export import export_policy
 
-    if scheduler_name == "":
-        raise InputError("the name is empty", where="--scheduler-name")
     with files_read() as inputs:
         text = export_policy(choose_policy(policy, name), kubernetes, scheduler_name).text()
     if output is None:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from ksched.cli import prometheus_options
+from ksched.cli.policy_options import ArgOption, PolicyOption, SchedulerNameOption, given_policy
 from ksched.common.sockets import listen, url_of
 from ksched.errors import InputError
 
@@ -17,16 +18,6 @@ if TYPE_CHECKING:
     from ksched.framework import SchedulerConfiguration
     from ksched.live.process import Process
 
-PolicyOption = Annotated[
-    str | None,
-    typer.Option(
-        "--policy",
-        "--profile",
-        metavar="POLICY",
-        help="As for compare: names such as MostAllocated or A+B, FILE.py, FILE.py:CLASS or a configuration file.",
-        show_default="default",
-    ),
-]
 PrometheusOption = Annotated[
     str | None, prometheus_options.prometheus_option("--prometheus", "URL", "Read the usage history from this server.")
 ]
@@ -36,10 +27,6 @@ HistoryDaysOption = Annotated[
 CallsOption = Annotated[Path | None, typer.Option(metavar="FILE", help="A table of the calls between services.")]
 RoundTripsOption = Annotated[
     Path | None, typer.Option(metavar="FILE", help="A table of the round trips between nodes, zones or regions.")
-]
-ArgOption = Annotated[
-    list[str] | None,
-    typer.Option("--arg", metavar="NAME=VALUE", help="Set a plugin's argument or a score's weight. Repeatable."),
 ]
 SignalsOption = Annotated[
     list[Path] | None,
@@ -74,11 +61,8 @@ def scheduler(
     context: typer.Context,
     profile: PolicyOption = None,
     arg: ArgOption = None,
+    scheduler_name: SchedulerNameOption = None,
     kubeconfig: KubeconfigOption = None,
-    scheduler_name: Annotated[
-        str | None,
-        typer.Option(metavar="NAME", help="Schedule pods with this schedulerName instead of the profile's."),
-    ] = None,
     bind: Annotated[
         bool, typer.Option("--bind", help="Apply the decisions. By default nothing is written to the cluster.")
     ] = False,
@@ -114,11 +98,9 @@ def scheduler(
     Prints where each pod goes and why. --bind binds the pods, preempts others for them and writes conditions and events
     as kube-scheduler does. Without it (shadow mode), the log ends with a comparison with the real placements.
     """
-    from ksched.experiments.inspection.chosen_policy import choose_policy
     from ksched.live.inputs import SignalOptions, Sources, providing
     from ksched.live.missing_inputs import refuse_missing_inputs
     from ksched.runs.policies import ANY_CLUSTER, complete
-    from ksched.runs.policies.arguments import with_arguments
     from ksched.traces.prometheus.client import Access
 
     try:
@@ -130,7 +112,7 @@ def scheduler(
     signal_options = SignalOptions(signals or (), time_format, timezone, decimal)
     sources = Sources(prometheus, access, select or (), history_days, calls, round_trips, signal_options)
     process = _start_process(context, metrics_address, timestamps=timestamps)
-    policy = with_arguments(choose_policy(profile), profile or "default", arg or ())
+    policy = given_policy(profile, arg)
 
     def configure(kubernetes: str | None) -> SchedulerConfiguration:
         return complete(policy, ANY_CLUSTER, kubernetes).load_scheduler().named(scheduler_name)
@@ -181,6 +163,7 @@ def extender(
     context: typer.Context,
     profile: PolicyOption = None,
     arg: ArgOption = None,
+    scheduler_name: SchedulerNameOption = None,
     kubeconfig: Annotated[
         Path | None,
         typer.Option(
@@ -219,16 +202,14 @@ def extender(
 ) -> None:
     """Serve a policy as a kube-scheduler extender (filter and prioritize).
 
-    Prints the matching kube-scheduler configuration. Of several profiles, the first is used. A policy with a hook that
-    an extender cannot call, such as plan_jobs or permit, is refused.
+    Prints the matching kube-scheduler configuration. Of several profiles, the first is the default. A policy with a
+    hook that an extender cannot call, such as plan_jobs or permit, is refused.
     """
     import yaml
 
-    from ksched.experiments.inspection.chosen_policy import choose_policy
     from ksched.live.inputs import SignalOptions, Sources, providing
     from ksched.live.missing_inputs import refuse_missing_inputs
     from ksched.runs.policies import ClusterTraits, complete
-    from ksched.runs.policies.arguments import with_arguments
     from ksched.traces.prometheus.client import Access
 
     try:
@@ -240,13 +221,13 @@ def extender(
     signal_options = SignalOptions(signals or (), time_format, timezone, decimal)
     sources = Sources(prometheus, access, select or (), history_days, calls, round_trips, signal_options)
     process = _start_process(context, metrics_address, timestamps=timestamps)
-    policy = with_arguments(choose_policy(profile), profile or "default", arg or ())
+    policy = given_policy(profile, arg)
     if kubeconfig is None and (options := sources.options - {"--round-trips"}):
         raise InputError("the extender needs to see the pods on the nodes", where=min(options), hint="add --kubeconfig")
     cluster = ClusterTraits(shares_gpus=True)  # gangs are left to the calling scheduler, which owns the queue
 
     def configure(kubernetes: str | None) -> SchedulerConfiguration:
-        return complete(policy, cluster, kubernetes).load_scheduler()
+        return complete(policy, cluster, kubernetes).load_scheduler().named(scheduler_name)
 
     answering = configure(None).profiles[0]
     refuse_missing_inputs(lambda: configure(None), "ksched extender", sources.options)
@@ -264,4 +245,4 @@ def extender(
             process.health.readiness = lambda: None
 
         with providing(sources, process.warn) as attach, suppress(asyncio.CancelledError):  # by SIGTERM
-            asyncio.run(serve(kubeconfig, configure, listening, ready, process.warn, attach))
+            asyncio.run(serve(kubeconfig, configure, listening, ready, process, attach))

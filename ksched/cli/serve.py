@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from ksched.cli.options import DataFolder, ProfileOption
+from ksched.cli.options import DataFolder
+from ksched.cli.policy_options import PolicyOption
 from ksched.cli.scheduler import not_installed, warn
 from ksched.common.shell import quoted
 from ksched.common.sockets import listen
@@ -34,7 +35,7 @@ def serve(
     ] = None,
     trace: Annotated[str | None, typer.Option(metavar="TRACE", help="Replay the workloads of this trace.")] = None,
     data: DataFolder = None,
-    profile: ProfileOption = None,
+    profile: PolicyOption = None,
     controllers: Annotated[str, typer.Option(metavar="all|none", help=_CONTROLLERS_HELP)] = "all",
     speed: Annotated[str, typer.Option(metavar="FACTOR|wait", help=_SPEED_HELP)] = "1",
     http: Annotated[bool, typer.Option("--http", help="Disable TLS. kubectl then sends no token.")] = False,

@@ -40,7 +40,9 @@ from ksched.live.diagnostics import RepeatFilter, describe
 from ksched.live.extender_choices import Choices
 from ksched.live.extender_hooks import ALTERNATIVE, check_hooks, gang_problem
 from ksched.live.inputs import Attach
+from ksched.live.observer import Observer
 from ksched.live.parsing import UNUSABLE, Parser
+from ksched.live.process import Process
 from ksched.live.scheduler import Configure, LiveScheduler, first_error, free_memory, nearest_version
 from ksched.live.usage import LiveUsage
 from ksched.live.watchdog import Watchdog
@@ -52,6 +54,8 @@ from ksched.tables.known_names import KnownNames
 from ksched.tables.unknown_names import UnknownNames
 
 MAX_PRIORITY = 10
+_WEIGHT = 1000
+"""kube-scheduler turns one step of priority into ten times this many points. Its own scores add up to about 1,400."""
 _HEADROOM = 32
 _MOMENT_S = 0.05
 _CATCH_UP_S = 1.0
@@ -366,7 +370,8 @@ def caller(profile: Profile, url: str, *, by_name: bool, kubeconfig: Path | None
     """Build a KubeSchedulerConfiguration whose kube-scheduler lets the extender at ``url`` choose among the nodes.
 
     kube-scheduler asks an extender about the pods of all its profiles. The extender is therefore ignorable, and its
-    URL names the profile whose pods it decides on.
+    URL names the profile whose pods it decides on. That profile keeps kube-scheduler's scores for the time in which the
+    extender is down; otherwise the extender's weight overrules them.
 
     Args:
         profile: The policy.
@@ -382,8 +387,7 @@ def caller(profile: Profile, url: str, *, by_name: bool, kubeconfig: Path | None
     own: dict[str, Any] = {"schedulerName": name, "percentageOfNodesToScore": 100}
     extender["filterVerb"] = "filter"
     if profile.points["score"] or by_name:
-        extender |= {"prioritizeVerb": "prioritize", "weight": 1}
-        own["plugins"] = {"score": {"disabled": [{"name": "*"}]}}
+        extender |= {"prioritizeVerb": "prioritize", "weight": _WEIGHT}
     ordinary = [] if name == DEFAULT_SCHEDULER else [{"schedulerName": DEFAULT_SCHEDULER}]
     return {
         "apiVersion": "kubescheduler.config.k8s.io/v1",
@@ -417,7 +421,7 @@ async def serve(
     configure: Configure,
     listening: socket.socket,
     ready: Callable[[], object],
-    warn: Callable[[str], object],
+    process: Process,
     attach: Attach | None = None,
 ) -> None:
     """Serve on ``listening`` until terminated, watching the cluster if there is a ``kubeconfig``.
@@ -427,6 +431,13 @@ async def serve(
     Raises:
         InputError: The policy has a hook that an extender cannot call.
     """
+    warn = process.warn
+    observers: list[Observer] = []
+    if process.registry is not None:
+        from ksched.live.metrics import RebuildMetric  # only this needs prometheus_client
+
+        observers.append(RebuildMetric(process.registry))
+
     with Watchdog(warn) as watchdog, first_error():
         async with AsyncExitStack() as stack:
             background: Callable[[], Coroutine[Any, Any, None]]
@@ -440,7 +451,12 @@ async def serve(
                 configuration = configure(nearest_version(await connection.version()))
                 profile = replace(configuration.profiles[0], scheduler_name=_NOBODY)
                 live = LiveScheduler(
-                    connection, replace(configuration, profiles=(profile,)), warn, writes=False, attach=attach
+                    connection,
+                    replace(configuration, profiles=(profile,)),
+                    warn,
+                    observers,
+                    writes=False,
+                    attach=attach,
                 )
                 cluster = WatchedCluster(live, warn)
                 extender = Extender(cluster.framework, warn, cluster)

@@ -154,7 +154,7 @@ def test_a_policy_decides_inside_another_scheduler(serve, start, profile: Path) 
     create(server, *nodes, pod("on-n0", nodeName="n0"), pod("on-n1", nodeName="n1"))
     words = ("extender", "--kubeconfig", str(server.kubeconfig), "--profile", str(profile), "--port", "0")
     extender = start(server, *words)
-    extender.says("weight: 1")
+    extender.says("weight: 1000")
     configuration = load_configuration(_written(profile, extender.said))
     table = node_table(configuration.kubernetes.features)
     for one in nodes:

@@ -211,6 +211,8 @@ class SchedulerConfiguration:
         """Keep only the profile called ``name``, or rename a single profile. None changes nothing."""
         if name is None:
             return self
+        if not name:
+            raise InputError("the name is empty", where="--scheduler-name")
         chosen = self.profile(name)
         if chosen is None and len(self.profiles) > 1:
             known = ", ".join(one.scheduler_name for one in self.profiles)

@@ -16,6 +16,7 @@ import yaml
 
 from tests import dra_gpus as dra
 from tests import live_cluster as live
+from tests.e2e import first_plugins
 from tests.live_cluster import DEVICES, GPU_MILLI, PODS, pod
 
 pytestmark = pytest.mark.slow
@@ -65,9 +66,9 @@ class Session:
 
     def extender(self, policy: object):
         """Start an extender, and a kube-scheduler with the configuration that it prints."""
-        program = self.start("extender", policy, "--port", 0)
-        text = self.until(lambda: re.search(r"^apiVersion.*weight: 1", program.log.read_text(), re.S | re.M))[0]
-        self.plane.start_scheduler(yaml.safe_load(text.replace("default-scheduler", live.NAME)))
+        program = self.start("extender", policy, "--port", 0, "--scheduler-name", live.NAME)
+        text = self.until(lambda: re.search(r"^apiVersion.*weight: \d+\n", program.log.read_text(), re.S | re.M))[0]
+        self.plane.start_scheduler(yaml.safe_load(text))
         return program
 
     def write(self, name: str, text: str) -> Path:
@@ -100,6 +101,29 @@ class Session:
 def session(control_plane):
     with ExitStack() as stack:
         yield Session(control_plane, stack)
+
+
+@pytest.mark.parametrize("runner", ["scheduler", "extender"])
+def test_the_first_study_s_score_places_pods_as_worked_out_by_hand(session: Session, runner: str) -> None:
+    first_plugins.SCORE.write(session.plane.folder)
+    for name, (disk, gib) in first_plugins.MACHINES.items():
+        session.plane.add_node(name, {"cpu": "8", "memory": f"{gib}Gi"}, {"disk": disk})
+    program = getattr(session, runner)(session.plane.folder / "ssd.py")
+    for count, (name, (gib, prefers, node)) in enumerate(first_plugins.PLACEMENTS.items(), 1):
+        affinity = first_plugins.PODS[0].to_dict()["spec"]["affinity"] if prefers else {}
+        session.create(pod(name, {"memory": f"{gib}Gi"}, affinity=affinity))
+        assert session.placements(count)[name] == node
+    if runner == "scheduler":
+        session.until(lambda: "default/p5 -> large" in program.log.read_text())
+        assert f"default/p1 -> small: {first_plugins.LEAD_OF_P1}" in program.log.read_text()
+    assert "Error" not in program.log.read_text()
+    if runner == "extender":
+        # While it is down, kube-scheduler's own scores follow a pod's preference for the disk that the others avoid.
+        program.stop()
+        hdd = {"matchExpressions": [{"key": "disk", "operator": "In", "values": ["hdd"]}]}
+        preferred = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1, "preference": hdd}]}
+        session.create(*(pod(f"q{number}", affinity={"nodeAffinity": preferred}) for number in range(6)))
+        assert {node for name, node in session.placements(12).items() if name.startswith("q")} == {"plain"}
 
 
 def test_an_extender_s_filter_holds_in_a_burst_on_a_large_cluster(session: Session) -> None:

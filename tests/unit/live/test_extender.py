@@ -12,6 +12,7 @@ from ksched.framework import Framework, load_configuration
 from ksched.framework.cache import node_table
 from ksched.framework.configure.profile import Profile
 from ksched.live.extender import Extender, caller, ranked, sent_nodes
+from ksched.runs.policies import ClusterTraits, complete, read_policy
 from ksched.tables import PodView
 from ksched.testing import make_node, make_pod
 
@@ -68,7 +69,22 @@ def test_the_smallest_lead_of_an_only_score_decides_as_in_a_replay() -> None:
 def test_nodes_that_are_sent_along_are_empty() -> None:
     kube_scheduler = asking(LEAST_ALLOCATED, by_name=False)
     ASKED["extender"] = Extender(partial(sent_nodes, LEAST_ALLOCATED))
-    assert kube_scheduler.schedule(PodView(make_pod("new", cpu=1))).tied == 4
+    decision = kube_scheduler.schedule(PodView(make_pod("new", cpu=1)), top=4)
+    assert len({candidate.scores[f"python:{__name__}:answer"] for candidate in decision.top}) == 1
+    assert decision.node == "n2"  # kube-scheduler's own scores break the tie
+
+
+def test_the_policy_overrules_the_scores_that_kube_scheduler_keeps() -> None:
+    nodes = asking(LEAST_ALLOCATED, by_name=True).table
+    packing = complete(read_policy("MostAllocated"), ClusterTraits()).load().profiles[0]
+    configuration = caller(packing, f"python:{__name__}:answer", by_name=True)
+    assert [set(profile) for profile in configuration["profiles"]] == [{"schedulerName", "percentageOfNodesToScore"}]
+    kube_scheduler = Framework(load_configuration(configuration).profiles[0], nodes)
+    ASKED["extender"] = Extender(lambda sent: Framework(packing, nodes))
+    # Even a priority that is only one step lower loses, although every score of kube-scheduler favours its node.
+    own_points = sum(100 * entry.weight for entry in kube_scheduler.profile.points["score"])
+    assert 10 * configuration["extenders"][0]["weight"] > own_points
+    assert kube_scheduler.schedule(PodView(make_pod("new", cpu=1))).node != "n2"
 
 
 def test_it_says_why_nodes_are_left_out_and_whether_room_would_help() -> None:

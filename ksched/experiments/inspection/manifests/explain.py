@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from ksched.common.nouns import count
+from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.experiments.inspection.manifests.admission import admit, find_additions, settle, settle_ephemeral
 from ksched.experiments.inspection.manifests.first_pods import with_first_pods
@@ -120,8 +121,12 @@ def explain_manifests(
     seed: int,
     fit_on: Iterable[str],
     kubernetes: str | None,
+    is_unnamed: bool = False,
 ) -> Explanation:
-    """Do what :func:`explain_objects` does, with Kueue's objects beside the others."""
+    """Do what :func:`explain_objects` does, with Kueue's objects beside the others.
+
+    A configuration that ``is_unnamed`` stands for whichever scheduler the pod requests.
+    """
     objects = list(objects)
     given = Manifests(objects)
     settle(given)
@@ -145,6 +150,9 @@ def explain_manifests(
         target = replace(target, pod=new)
     given.put(target.beside)
     pod = PodView(given.admitted(target.pod, features))
+    if is_unnamed and configuration.profile(pod.scheduler_name) is None:
+        configuration = configuration.named(pod.scheduler_name)
+        added += (f"the pod requests scheduler {pod.scheduler_name!r}, which is assumed to run this policy",)
     framework = given.framework(_profile_of(pod, configuration), target.instead_of, seed)
     for enabled in framework.profile.points["jobs"]:
         added += (f"the job policy {enabled.plugin.name} is not evaluated: it may hold the pod before it is tried",)
@@ -266,6 +274,7 @@ def _profile_of(pod: PodView, configuration: SchedulerConfiguration) -> Profile:
         raise InputError(
             f"pod {pod.key!r} requests scheduler {wanted!r}, which has no profile: only a scheduler of that name can "
             "schedule it",
-            hint=f"profiles are for: {known}; --profile takes the configuration of another scheduler",
+            hint=f"profiles are for: {known}; give that scheduler's policy with --policy, and its name with "
+            f"--scheduler-name {quoted(wanted)}",
         )
     return profile
