@@ -260,7 +260,8 @@ def test_a_job_that_lost_its_admission_still_waits(convert):
 def test_a_preempted_pod_that_nobody_replaced_does_not_run_again(convert):
     low = stopped(10, 130, pod("low", 10, "4", priority=0), "PreemptionByScheduler")
     trace = convert(*low, *ran(100, 200, pod("high", 100, "4", priority=9)))
-    assert replay(trace)[["state", "restarts"]].values.tolist() == [["killed", 0], ["completed", 0]]
+    jobs = replay(trace, cluster={"on_preemption": None})
+    assert jobs[["state", "restarts"]].values.tolist() == [["killed", 0], ["completed", 0]]
 
 
 @pytest.mark.slow
