@@ -44,6 +44,10 @@ class PluginError(InputError):
     """A plugin broke the contract: it raised, or returned a wrong shape, NaN or an out-of-range score."""
 
 
+class NoReplay(InputError):
+    """No replay can stand for a stored run, so what the run did not store is unknown."""
+
+
 def _rebuild(cls: type[InputError], message: str, where: str | None, hint: str | None) -> InputError:
     return cls(message, where=where, hint=hint)
 

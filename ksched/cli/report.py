@@ -253,10 +253,11 @@ def _divergence(
 
 
 def _raise_failed_metrics(comparison: Comparison) -> None:
-    failed = comparison.failed_metrics
+    """Raise PluginError for the metrics that have a fault. One that lacks a replay has none, and only gets a note."""
+    failed = [error for error in comparison.failed_metrics.values() if isinstance(error, PluginError)]
     if not failed:
         return
-    first = next(iter(failed.values()))
+    first = failed[0]
     raise PluginError(
         f"{len(failed)} of the metrics failed; the rest is reported. {first.message}",
         where=first.where,

@@ -37,6 +37,23 @@ def is_outdated(spec: RunSpec, facts: Mapping[str, Any]) -> bool:
     return used is not None and (used["folders"] != _folders(spec) or bool(changed_files(used["files"])))
 
 
+def changed_used_files(spec: RunSpec, facts: Mapping[str, Any]) -> list[str]:
+    """List the files that the run with this run.json used, and that ``spec`` would not find as they were.
+
+    A project that was moved or copied has its files in the same places within its new folders.
+    """
+    used = facts.get(USED) or {"folders": [], "files": []}
+    new_folders = dict(zip(used["folders"], _folders(spec), strict=False))
+    entries = []
+    for entry in used["files"]:
+        path = entry["path"]
+        if containing := [folder for folder in new_folders if Path(path).is_relative_to(folder)]:
+            nearest = max(containing, key=len)
+            path = new_folders[nearest] + path.removeprefix(nearest)
+        entries.append(entry | {"path": path})
+    return changed_files(entries)
+
+
 def lacks_decisions(spec: RunSpec, facts: Mapping[str, Any]) -> bool:
     """Return whether the run with this run.json did not store the table of decisions that is now asked for."""
     return spec.decisions not in ("none", decisions_of(facts.get("config", {})))

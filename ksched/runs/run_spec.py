@@ -13,7 +13,6 @@ import pyarrow as pa
 
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.framework import SchedulerConfiguration, load_configuration
-from ksched.framework.diagnostics.mistakes import ignoring_misspelt_hooks
 from ksched.runs.recording.columns import TableFile
 
 Progress = Callable[[int, int], None]
@@ -29,17 +28,10 @@ class SchedulerSource:
     base: Path
     where: str
     kubernetes: str | None = None
-    has_former_plugin_rules: bool = False
-    """Whether a user's scores are truncated and misspelt hooks ignored, as in the runs of releases up to 0.17."""
 
     def load(self) -> SchedulerConfiguration:
         """Load the configuration; raise InputError if it is invalid."""
-        if not self.has_former_plugin_rules:
-            return load_configuration(self.data, base=self.base, where=self.where, kubernetes=self.kubernetes)
-        with ignoring_misspelt_hooks():
-            loaded = replace(self, has_former_plugin_rules=False).load()
-        names = frozenset(plugin.name for plugin in loaded.declarations)
-        return replace(loaded, profiles=tuple(replace(profile, truncated=names) for profile in loaded.profiles))
+        return load_configuration(self.data, base=self.base, where=self.where, kubernetes=self.kubernetes)
 
     def load_for_run(self) -> SchedulerConfiguration:
         """Load the configuration, or reuse that of an earlier run if it has only built-in plugins."""

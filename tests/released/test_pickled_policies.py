@@ -7,7 +7,6 @@ import pytest
 
 import ksched
 from ksched.experiments.inspection.reopen import find_run
-from ksched.experiments.inspection.stored_explanation import StoredExplanation
 from ksched.framework import RunningWorkload
 from ksched.framework.configure.moved_names import import_moved, moved_definition
 from ksched.framework.extensions import scaling
@@ -29,11 +28,11 @@ def results(request, tmp_path):
 @pytest.mark.parametrize("results", RELEASES, indirect=True)
 def test_a_pickled_policy_is_simulated_again(results):
     run = find_run(results, axes={"policy": "mine"}).folder
-    explained = ksched.explain_run(run, "job-0", run_code=True)
-    assert not isinstance(explained, StoredExplanation)
-    assert explained.decision.node == "c"  # the smallest
-    assert "stored tables" not in command("life", run, "--pod", "job-5")
-    assert "stored tables" not in command("diff", results, "--a", "policy=default", "--b", "policy=mine")
+    session = ksched.open_run(run, run_code=True)
+    assert session.explain().score_table()["raw"].tolist() == [-2000, -4000, -8000]
+    assert session.step().node == ksched.explain_run(run, "job-0").decision.node == "c"  # the smallest
+    assert "job-5" in command("life", run, "--pod", "job-5")
+    assert "job-0" in command("diff", results, "--a", "policy=default", "--b", "policy=mine")
     assert "mine" in command("report", results, "--no-figures")
 
 

@@ -155,11 +155,6 @@ def has_comparable_prices(facts: Mapping[str, Any]) -> bool:
     return _release(facts) >= (0, 11)
 
 
-def has_former_plugin_rules(facts: Mapping[str, Any]) -> bool:
-    """Return whether a run truncated a user's scores and ignored misspelt hooks, as releases up to 0.17 did."""
-    return _release(facts) < (0, 18)
-
-
 def implied_config(facts: Mapping[str, Any]) -> dict[str, Any]:
     """Return a run's configuration, with the options that make today's model behave as its release did."""
     config: dict[str, Any] = deepcopy(facts["config"])
@@ -179,9 +174,14 @@ def _restore_solar_day(config: dict[str, Any]) -> None:
                 plugin["args"]["intensity"] = [400] * 9 + [200] * 7 + [400] * 8
 
 
+def release_of(facts: Mapping[str, Any]) -> str:
+    """Return the release of ksched that made a run."""
+    version: str = facts["ksched"]["version"]
+    return _RELEASED_AS.get(version, version)
+
+
 def _release(facts: Mapping[str, Any]) -> tuple[int, int]:
-    version = facts["ksched"]["version"]
-    major, minor, *_ = _RELEASED_AS.get(version, version).split(".")
+    major, minor, *_ = release_of(facts).split(".")
     return int(major), int(minor)
 
 

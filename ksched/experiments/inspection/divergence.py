@@ -63,8 +63,9 @@ from ksched.experiments.identity import canonical_json, sha256
 from ksched.experiments.inspection.diff import Row, compared
 from ksched.experiments.inspection.explain import RunExplainer
 from ksched.experiments.inspection.queries import LoopAnswers
-from ksched.experiments.inspection.recorded_choices import RecordedChoice, RecordedChoices, bindings, recall
+from ksched.experiments.inspection.recorded_choices import RecordedChoice, RecordedChoices, recall
 from ksched.experiments.inspection.reopen import RecordedRun, cells_of, check_known, read_table
+from ksched.experiments.inspection.same_run import bindings
 from ksched.experiments.inspection.session import session_of
 from ksched.experiments.inspection.specs import ReadStudy, read_study, spec_of
 from ksched.experiments.store import ResultStore, pretty_json

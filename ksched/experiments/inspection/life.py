@@ -23,8 +23,9 @@ from ksched.common.encoding import printable
 from ksched.common.garbage import rare_collections
 from ksched.common.points import points_text
 from ksched.errors import InputError
-from ksched.experiments.inspection.recorded_choices import RecordedChoices, ScheduleCheck, with_decisions
+from ksched.experiments.inspection.recorded_choices import RecordedChoices, with_decisions
 from ksched.experiments.inspection.reopen import RecordedRun, equals, find_pod, find_run
+from ksched.experiments.inspection.same_run import ScheduleCheck
 from ksched.experiments.inspection.specs import change_notes, check_experiment_exists, fallback_note, spec_of
 from ksched.experiments.inspection.stored import LifeEvent, TableRow, describe_decision, outcome_event, stored_life
 from ksched.framework import ClusterEvent, Decision, SchedulingQueue

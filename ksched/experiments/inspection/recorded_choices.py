@@ -28,6 +28,7 @@ from ksched.common.result_directory.layout import read_facts
 from ksched.common.result_directory.migrations import TRACE_CLOCK
 from ksched.errors import InputError
 from ksched.experiments.inspection.reopen import RecordedRun, open_table, read_table
+from ksched.experiments.inspection.same_run import BINDING, NOT_REPRODUCED, ScheduleCheck, bindings, has_same_schedule
 from ksched.experiments.inspection.specs import spec_of
 from ksched.framework import Decision
 from ksched.framework.decide.invoke import ignoring_division_by_zero
@@ -39,9 +40,6 @@ from ksched.runs.simulation import IN_TABLE_LOOP, Simulation
 _MEASURES = ("feasible", "score")
 """Checked too, because a changed plugin may choose the same node for other reasons."""
 _ROWS_AT_ONCE = 256
-NOT_REPRODUCED = (
-    "ksched or a plugin changed, or a plugin depends on the wall clock, a global random generator or the order of a set"
-)
 
 
 class RecordedChoice(NamedTuple):
@@ -235,49 +233,6 @@ def _clock_offset(folder: Path) -> int:
     return int(created[0].as_py()) if len(created) else 0
 
 
-def bindings(run: RecordedRun) -> pa.Table:
-    """Read the bound pods of a run in order of binding, with their ``row`` in the table ``pods``."""
-    pods = read_table(run.folder, "pods", ["pod", "t_scheduled_us", "node", "attempts"])
-    pods = pods.append_column("row", pa.array(range(len(pods)), pa.int64()))
-    return pods.filter(pods["t_scheduled_us"].is_valid()).sort_by("t_scheduled_us")
-
-
-class ScheduleCheck:
-    """Compares the bindings of one simulation, as it advances, with those of a stored run up to ``until_us``."""
-
-    def __init__(self, run: RecordedRun, simulation: Simulation, until_us: float = inf) -> None:
-        self._stored = bindings(run)
-        self._times = self._stored["t_scheduled_us"].to_numpy()
-        self._rows = self._stored["row"].to_numpy()
-        self._recorder = simulation.recorder
-        self._until_us = until_us
-        self._checked = 0
-
-    def __call__(self, *, is_over: bool = False) -> None:
-        """Raise InputError if the bindings so far differ from the stored ones."""
-        pods, now = self._recorder.pods, inf if is_over else self._recorder.now_us
-        while self._checked < len(self._times) and (due := self._times.item(self._checked)) <= min(now, self._until_us):
-            made = pods.binding(self._rows.item(self._checked))
-            if made is None and due == now:
-                break
-            stored = due, self._stored["node"][self._checked].as_py()
-            if made != stored:
-                pod = self._stored["pod"][self._checked].as_py()
-                raise _mismatch(f"{pod} is {_described(made)}, but was {_described(stored)}")
-            self._checked += 1
-        is_due = pods.scheduled > self._checked and self._recorder.now_us <= self._until_us
-        if is_due and pods.scheduled > (expected := self._times.searchsorted(now, side="right")):
-            raise _mismatch(f"{pods.scheduled} pods are bound by {self._recorder.now_us / 1e6:g} s, not {expected}")
-
-
-def _described(binding: tuple[int, str | None] | None) -> str:
-    return "not bound" if binding is None else f"bound to {binding[1]} at {binding[0] / 1e6:g} s"
-
-
-def _mismatch(difference: str) -> InputError:
-    return InputError(f"the schedule differs from the recording: {difference}", hint=NOT_REPRODUCED)
-
-
 def with_decisions(spec: RunSpec) -> RunSpec:
     """Return a run that records its decisions: ``counted`` replaces ``none``, which has the same schedule."""
     return spec.recording("counted") if spec.decisions == "none" else spec
@@ -331,16 +286,8 @@ def _decisions(
             if recorder.now_us <= until_us:
                 rows = recorder.decisions.rows
         decisions = recorder.decisions.finished()
-    if check is None and not _has_bindings(decisions, bindings(run), until_us):
+    # In the table loop, each decision takes effect at once.
+    made = decisions.select(["t_us", "pod", "node"]).rename_columns(BINDING)
+    if check is None and not has_same_schedule(bindings(run), made, until_us):
         raise LeavesTableLoop("the schedule differs, and only another route can tell where")
     return decisions
-
-
-def _has_bindings(decisions: pa.Table, stored: pa.Table, until_us: float) -> bool:
-    """Return whether some decisions, each of which took effect at once, are the stored bindings up to a time."""
-
-    def listed(table: pa.Table, time: str) -> set[tuple[object, ...]]:
-        table = table.filter(pc.and_(table["node"].is_valid(), pc.less_equal(table[time], min(until_us, 2**62))))
-        return set(zip(*(table[name].to_pylist() for name in ("pod", time, "node")), strict=True))
-
-    return listed(decisions, "t_us") == listed(stored, "t_scheduled_us")

@@ -23,8 +23,9 @@ from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.experiments.inspection.chosen_policy import choose_policy
 from ksched.experiments.inspection.queries import detached, explain_next
-from ksched.experiments.inspection.recorded_choices import RecordedChoices, ScheduleCheck, with_decisions
+from ksched.experiments.inspection.recorded_choices import RecordedChoices, with_decisions
 from ksched.experiments.inspection.reopen import RecordedRun, find_run
+from ksched.experiments.inspection.same_run import ScheduleCheck
 from ksched.experiments.inspection.specs import change_notes, spec_of
 from ksched.framework import Decision, QueuedPod, SchedulerConfiguration, load_configuration
 from ksched.framework.configure.profile import Profile
@@ -431,7 +432,7 @@ def open_run(
         The session. It raises InputError at a decision that differs from the record.
 
     Raises:
-        InputError: The run, its trace or a plugin is missing.
+        InputError: The run, its trace or a plugin is missing, or your code or a file that it opened has changed.
 
     Examples:
         >>> ksched.open_run("results/example", policy="pack").run_to(decision=1).step().node

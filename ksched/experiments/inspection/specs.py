@@ -1,4 +1,4 @@
-"""Build the ``RunSpec`` of a single run: from fragments, from a cell of an experiment, or from a stored run.
+"""Build the ``RunSpec`` of a stored run, to simulate it again.
 
 A stored run's settings come from its ``run.json``, so changed defaults and edited files do not affect them. That file
 has no paths: the copy of the experiment file in the result directory locates the trace and the user's plugins.
@@ -25,12 +25,12 @@ from ksched.common.result_directory.consent import code_named_by
 from ksched.common.result_directory.layout import ORIGIN, WARMED_UP, kubernetes_of, possible_places
 from ksched.common.result_directory.migrations import (
     has_comparable_prices,
-    has_former_plugin_rules,
     implied_config,
     implied_trace_keys,
+    release_of,
 )
 from ksched.common.result_directory.moved_files import moved_file, with_moved_files
-from ksched.errors import InputError
+from ksched.errors import InputError, NoReplay
 from ksched.experiments.expand import Cell, Fragment, expand
 from ksched.experiments.file import (
     FILE,
@@ -44,12 +44,11 @@ from ksched.experiments.file import (
     read_experiment,
 )
 from ksched.experiments.inspection.reopen import RecordedRun
+from ksched.experiments.inspection.same_run import require_same_inputs
 from ksched.experiments.plan import make_plan
-from ksched.experiments.reuse import is_outdated
 from ksched.experiments.size_axis import with_size_axis
 from ksched.experiments.workloads import Workloads
 from ksched.framework.configure.private_copy import own_copy
-from ksched.framework.diagnostics.mistakes import ignoring_misspelt_hooks
 from ksched.runs.builder import source_hashes
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.replay_options import ReplayOptions
@@ -152,7 +151,7 @@ def spec_of(
 ) -> RunSpec:
     """Rebuild a stored run from its recorded settings.
 
-    The result has the stored run's id only if neither code nor inputs changed. Callers must check its decisions.
+    It has the stored run's ID only if neither ksched nor the experiment changed. Callers must check its schedule.
 
     Args:
         run: The stored run.
@@ -162,6 +161,7 @@ def spec_of(
 
     Raises:
         InputError: The trace changed, or it or a plugin cannot be found, or the run is not reproducible.
+        NoReplay: The user's code, or a file that it opened, has changed.
         NoConsent: The run needs code that may not run.
     """
     if not run.facts.get("reproducible", True):
@@ -173,29 +173,21 @@ def spec_of(
     errors = []
     for file in experiment_files(root, experiment):
         try:
-            with code_named_by(root, run.run_code, run.run_id) as is_allowed, ignoring_misspelt_hooks():
+            with code_named_by(root, run.run_code, run.run_id):
                 spec = _rebuilt(run, file, data, read)
-                if not is_allowed:
-                    _load_models(spec)
-                return spec
+            require_same_inputs(spec, run.facts)
+            return spec
         except NoConsent:
             raise
         except InputError as error:
             errors.append(error)
+    if changed := [error for error in errors if isinstance(error, NoReplay)]:
+        raise changed[0]
     raise InputError(
         errors[0].message,
         where=errors[0].where,
         hint="if the experiment or its trace was moved, give --experiment or --data",
     ) from errors[0]
-
-
-def _load_models(spec: RunSpec) -> None:
-    """Load what the recorded cluster options name, which the simulation would otherwise do unchecked."""
-    setup = setup_of(spec)
-    try:
-        source_hashes(setup, setup.features())
-    except OSError as error:
-        raise InputError(f"cannot be read: {error.strerror}", where=str(error.filename)) from error
 
 
 def experiment_files(root: Path, given: Path | str | None = None) -> list[Path]:
@@ -250,8 +242,7 @@ def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
     planned = replace(planned, seed=run.facts["seed"], keeps_starts=bool(run.facts.get("keeps_starts")))
     planned = planned.recording(decisions_of(run.facts["config"]))
     if planned.run_id == run.run_id:
-        # Another ID tells the callers that this is not exactly the recorded run.
-        return replace(planned, run_id=f"{run.run_id}-changed") if is_outdated(planned, run.facts) else planned
+        return planned
     facts, where = run.facts, str(run.folder / "run.json")
     recorded = implied_config(facts)
     trace = facts["trace"]
@@ -268,13 +259,20 @@ def _with_recorded_settings(run: RecordedRun, planned: RunSpec) -> RunSpec:
     assert scheduler is not None
     if planned.config["policy"] != recorded["policy"]:
         scheduler = _recorded_scheduler(recorded["policy"], scheduler, where)
-    return replace(
-        planned,
-        config=recorded | {"cluster": cluster.model_dump(mode="json"), "replay": replay},
-        trace=trace,
-        scheduler=replace(scheduler, has_former_plugin_rules=has_former_plugin_rules(facts)),
-        plugin_hashes={},
-    )
+    config = recorded | {"cluster": cluster.model_dump(mode="json"), "replay": replay}
+    rebuilt = replace(planned, config=config, trace=trace, scheduler=scheduler)
+    return replace(rebuilt, plugin_hashes=_source_hashes(rebuilt))
+
+
+def _source_hashes(spec: RunSpec) -> dict[str, str]:
+    """Load and hash all that the recorded settings name. The experiment file may name other code by now."""
+    setup = setup_of(spec)
+    assert setup.scheduler is not None
+    try:
+        with setup.copy.active():
+            return setup.scheduler.source_hashes() | source_hashes(setup, setup.features())
+    except OSError as error:
+        raise InputError(f"cannot be read: {error.strerror}", where=str(error.filename)) from error
 
 
 @own_copy()
@@ -306,10 +304,9 @@ def change_notes(run: RecordedRun, spec: RunSpec) -> tuple[str, ...]:
     """Return a note for the reader if ``spec`` is not exactly what produced ``run``."""
     if spec.run_id == run.run_id:
         return ()
-    cause = "Code or inputs changed after this run"
-    version = run.facts["ksched"]["version"]
-    if version != __version__:
-        cause += f", which ksched {version} made"
+    cause = "ksched or the experiment changed after this run"
+    if release_of(run.facts) != __version__:
+        cause = f"ksched {release_of(run.facts)} made this run"
     return (f"{cause}. It was re-simulated with its recorded settings.",)
 
 

@@ -8,7 +8,6 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 
-from ksched.errors import InputError
 from ksched.features.control_plane.phases import (
     AFTER_CREATION,
     NEEDS_LATENCIES,
@@ -48,15 +47,6 @@ QUEUES = tuple(name for name in CONTROL_PLANE.names if name.endswith("_pods"))
 """Columns of ``control_plane``: pending pods by scheduler queue."""
 
 
-def _counts(run: RunTables) -> pd.DataFrame | None:
-    try:
-        return run.in_window("control_plane")
-    except InputError as error:
-        if run.run.deferred_tables:  # a replay that is impossible fails these metrics, and not the whole comparison
-            raise RuntimeError(error.message) from error
-        raise
-
-
 @metric(
     "api_requests",
     title="Requests to the api-server",
@@ -67,7 +57,7 @@ def _counts(run: RunTables) -> pd.DataFrame | None:
 )
 def api_requests(run: RunTables) -> float:
     """Requests of all components and users together, over the run; renewals of leases are not counted."""
-    load = _counts(run)
+    load = run.in_window("control_plane")
     return math.nan if load is None else float(load[list(REQUESTS)].to_numpy(dtype="float64", na_value=math.nan).sum())
 
 
@@ -81,7 +71,7 @@ def api_requests(run: RunTables) -> float:
 )
 def etcd_write_mean(run: RunTables) -> float:
     """Mean latency of the api-server's writes to etcd, in seconds."""
-    load = _counts(run)
+    load = run.in_window("control_plane")
     if load is None or not load["etcd_writes"].any():
         return math.nan
     written = load[load["etcd_writes"] > 0]

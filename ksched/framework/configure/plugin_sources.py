@@ -14,7 +14,7 @@ import ast
 import hashlib
 import os
 import re
-from collections.abc import Callable, Container, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from functools import cache, lru_cache
 from importlib.util import find_spec
 from pathlib import Path
@@ -28,6 +28,7 @@ from ksched.framework.configure.used_files import note_identified
 from ksched.framework.configure.user_code import FILE_MODULE, UserCode, file_of
 
 _FOLDERS = tuple(f"{name}/" for name in SHIPPED_PACKAGES)
+_OF_KSCHED = "+ksched:"
 _BEFORE_RUNS = (
     "ksched/experiments/__init__.py",
     "ksched/experiments/inspection/__init__.py",
@@ -89,6 +90,8 @@ def source_digest(module: str, file: Path, read: Read = read_source) -> str:
     The project is the top-level package, or the folder of a module that is in no package. When several plugins are
     hashed at once, ``read`` may cache: their imports overlap. Constants that this process has set to other values
     count too. Raises InputError if it has imported an earlier version of the code.
+
+    The user's files and ksched's each have their own hash, so that a stored run can tell an edit from an upgrade.
     """
     root, top = _project(module, file)
 
@@ -102,8 +105,23 @@ def source_digest(module: str, file: Path, read: Read = read_source) -> str:
     note_identified(root / path for path in users)
     # A plugin file imports its modules anew, whatever the caller has imported.
     variables = b"" if module.startswith(FILE_MODULE) else changed_variables(root, users)
-    own = sources.pop(file.relative_to(root).as_posix(), b"")
-    return hashlib.sha256(own + _listing(sources) + variables).hexdigest()
+    ours = {path: data for path, data in sources.items() if path not in users}
+    of_ksched = _OF_KSCHED + hashlib.sha256(_listing(ours)).hexdigest() if ours else ""
+    if not users:
+        return of_ksched
+    own = users.pop(file.relative_to(root).as_posix(), b"")
+    return hashlib.sha256(own + _listing(users) + variables).hexdigest() + of_ksched
+
+
+def users_part(digest: str) -> str:
+    """Return the part of a :func:`source_digest` that an upgrade of ksched leaves alone; "" for a built-in plugin."""
+    return digest.partition(_OF_KSCHED)[0]
+
+
+def combined_digest(content_digest: str, sources: Sequence[str]) -> str:
+    """Hash some content of the user's together with the :func:`source_digest` of each module that it needs."""
+    of_user = hashlib.sha256("".join([content_digest, *map(users_part, sources)]).encode()).hexdigest()
+    return of_user + "".join(digest.removeprefix(users_part(digest)) for digest in sources)
 
 
 def imported_files(names: Iterable[str]) -> dict[str, str]:

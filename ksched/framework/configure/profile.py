@@ -33,7 +33,7 @@ from ksched.framework.extensions.extender_transport import extender_hashes
 from ksched.framework.kubernetes.version import DEFAULT, Features, Version, kubernetes_version
 from ksched.framework.plugin_record import PluginRecord, read_plugin
 from ksched.framework.protocols import GROUP_POINTS, OUTER_POINTS, POINTS, REQUESTS, SCALING_POINTS
-from ksched.framework.score_scale import INTEGER_SCALE, ScoreScale
+from ksched.framework.score_scale import ScoreScale
 from ksched.objects.manifests import ManifestWarning
 
 EVERYTHING = "*"
@@ -67,8 +67,6 @@ class Profile:
     """``points`` plus the plugins that implement a point only in kube-scheduler."""
     uncached: frozenset[str] = frozenset()
     """The plugins whose ``node_local`` has proved false, and is ignored."""
-    truncated: frozenset[str] = frozenset()
-    """The plugins whose scores are integers whoever wrote them, as in the stored runs of releases up to 0.17."""
 
     def __post_init__(self) -> None:
         """Add the filter that enforces a plan's nodes, if a job policy hands out capacity or restricts nodes."""
@@ -107,8 +105,6 @@ class Profile:
 
     def score_scale(self, point: str, plugin: PluginRecord) -> ScoreScale:
         """Return how a plugin's scores become points, at "score" or "placementScore"."""
-        if plugin.name in self.truncated:
-            return INTEGER_SCALE
         weights = [entry.weight for entry in self.points[point]]
         if point == "score":
             weights += [extender.weight for extender in self.extenders if extender.prioritize_verb]

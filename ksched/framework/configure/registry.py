@@ -76,7 +76,7 @@ class PluginClass:
         object.__setattr__(self, "record", read_plugin(self.cls))
 
     def source_hash(self, read: Read = read_source) -> str:
-        """Return the sha256 of the class's source, so that an edit changes the policy's identity."""
+        """Return the hash of the class's source, so that an edit changes the policy's identity."""
         return source_hash(self.cls, f"plugin {self.name}", where=self.reference, read=read)
 
     def make(

@@ -9,7 +9,6 @@ from __future__ import annotations
 import enum
 import functools
 import gc
-import hashlib
 import importlib
 import inspect
 import io
@@ -33,7 +32,7 @@ from ksched.framework.configure.fingerprint import Fingerprint, editable_file
 from ksched.framework.configure.models import Loader, loaded_models, with_current_classes
 from ksched.framework.configure.moved_names import MigratingUnpickler
 from ksched.framework.configure.pickling import CodePickler, own_variables, quiet_pickling, unpickle
-from ksched.framework.configure.plugin_sources import Read, source_digest
+from ksched.framework.configure.plugin_sources import Read, combined_digest, source_digest
 from ksched.framework.configure.private_copy import PrivateCopy, active_copy, is_isolating, note_user_code, originals
 from ksched.framework.configure.structure import Call, last, new_class
 from ksched.framework.configure.used_files import note_identified
@@ -56,7 +55,7 @@ class Identity(NamedTuple):
     def source_hash(self, read: Read) -> str:
         """Hash the snapshot together with the current source of those modules."""
         sources = [source_digest(name, file, read) for name in self.modules if (file := editable_file(name))]
-        return hashlib.sha256("".join([self.digest, *sources]).encode()).hexdigest()
+        return combined_digest(self.digest, sources)
 
 
 class Snapshot(NamedTuple):

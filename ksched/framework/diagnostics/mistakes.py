@@ -7,9 +7,7 @@ import multiprocessing
 import sys
 import traceback
 from bdb import BdbQuit
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
-from contextvars import ContextVar
+from collections.abc import Mapping
 from functools import cache
 from pathlib import Path
 from types import FunctionType, GeneratorType
@@ -36,7 +34,6 @@ if TYPE_CHECKING:
 _WORDS_FOR_LATENCY = ("trip", "rtt", "distance", "delay")
 _ANY_INSTANCE = object()
 """What a method is bound to, so that its parameters are those that a call has to give."""
-_ignores_misspelt_hooks = ContextVar("ignores_misspelt_hooks", default=False)
 
 
 @cache
@@ -81,8 +78,7 @@ def line_of(cls: type, method: str) -> str:
 
 def check_methods(cls: type, name: str, *, where: str | None = None, is_strategy: bool = False) -> None:
     """Raise InputError if a hook is misspelt, or cannot take its arguments."""
-    if not _ignores_misspelt_hooks.get():
-        _check_spelling(cls, name, where, is_strategy)
+    _check_spelling(cls, name, where, is_strategy)
     for method in _hooks_of_family(is_strategy):
         member = inspect.getattr_static(cls, method, None)
         if member is None or not protocols.has_method(cls, method):
@@ -104,16 +100,6 @@ def _check_hook(hook: Any, method: str, subject: str, where: str | None) -> None
     if problem := _wrong_parameters(hook, checked_hooks()[method]):
         hint = f"write {definition(method)}, or rename it to _{method} if it is a helper"
         raise InputError(f"{subject} {problem}", where=where, hint=hint)
-
-
-@contextmanager
-def ignoring_misspelt_hooks() -> Iterator[None]:
-    """Load plugins in spite of their misspelt hooks, as the stored runs of releases up to 0.17 did."""
-    token = _ignores_misspelt_hooks.set(True)
-    try:
-        yield
-    finally:
-        _ignores_misspelt_hooks.reset(token)
 
 
 def _check_spelling(cls: type, name: str, where: str | None, is_strategy: bool) -> None:

@@ -14,7 +14,7 @@ import pandas as pd
 from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Bools, Floats
 from ksched.common.result_directory.layout import WARMED_UP
-from ksched.errors import PluginError
+from ksched.errors import InputError, NoReplay, PluginError
 from ksched.report.analysis.diagnosis import (
     Fingerprint,
     Refusals,
@@ -49,6 +49,8 @@ RETAINED_PODS = 200_000
 _RUN_OVERHEAD = 1000
 """Memory of a run's other tables, counted in pods."""
 _PERIODS = 50
+_FAILURES = (PluginError, NoReplay)
+"""These cost one metric, and not the whole comparison."""
 
 
 @dataclass
@@ -84,7 +86,7 @@ class Collected:
     replicate_kinds: dict[str, str] = field(default_factory=dict)
     tables: dict[str, RunTables] = field(default_factory=dict)
     """Run id -> tables, of some runs up to RETAINED_PODS."""
-    failures: dict[str, PluginError] = field(default_factory=dict)
+    failures: dict[str, InputError] = field(default_factory=dict)
     """Metrics that failed on some run, with the first failure; they are left out everywhere."""
 
     def overall_of(
@@ -223,7 +225,7 @@ def _values(collected: Collected, tables: RunTables, known: Mapping[str, Metric]
                 continue
             try:
                 values[name] = known[name](tables)
-            except PluginError as error:
+            except _FAILURES as error:
                 collected.failures[name] = error
         return values
 
@@ -246,7 +248,7 @@ def _over_all_jobs(
             if own := [known[name] for name in names if name not in shipped]:
                 values |= over_all_jobs(own, tables)
             return {key: Overall(*value) for key, value in values.items()}
-        except PluginError:
+        except _FAILURES:
             before = len(collected.failures)
             _values(collected, tables.replay.of_window(whole_replay(tables.run)), known)
             if len(collected.failures) == before:
@@ -298,7 +300,7 @@ def _collect_common(
                 counts, both = kept(tables.run, (metric.name, *inputs), partial(measure, metric))
             else:
                 counts, both = measure(metric)
-        except PluginError as error:
+        except _FAILURES as error:
             collected.failures[metric.name] = error
             continue
         collected.common_pods.setdefault((workload, policy, metric.common, metric.whole_jobs), {})[pair] = counts

@@ -22,7 +22,7 @@ import pandas as pd
 
 from ksched.common import features
 from ksched.common.significance import SIGNIFICANT
-from ksched.errors import PluginError
+from ksched.errors import InputError
 from ksched.question import WAITS, Question
 from ksched.report import statistics
 from ksched.report.analysis.causes import split_differences
@@ -152,7 +152,7 @@ class Comparison:
     censoring: pd.DataFrame
     fingerprints: Mapping[str, tuple[Fingerprint, ...]] = field(repr=False)
     unpaired: tuple[str, ...] = ()
-    failed_metrics: Mapping[str, PluginError] = field(default_factory=dict)
+    failed_metrics: Mapping[str, InputError] = field(default_factory=dict)
     primary: tuple[Key, ...] = ()
     declared: bool = False
     cells: Mapping[tuple[str, str], Mapping[str, str]] = field(default_factory=dict)
@@ -381,7 +381,8 @@ def compare(
         primary: Names of the metrics tested as one family. Defaults to the experiment's, else the workload's.
 
     Returns:
-        The comparison. A metric that fails on a run is omitted and listed in its ``failed_metrics``.
+        The comparison. A metric that fails on a run, or needs a replay that is impossible, is omitted and listed in
+        its ``failed_metrics``.
 
     Raises:
         InputError: An axis, value or primary metric is unknown, or a metric cannot be loaded.

@@ -14,6 +14,7 @@ from ksched.common.result_directory.layout import TABLE
 from ksched.common.significance import fewest_replicates
 from ksched.common.stored_notes import import_records, run_warnings
 from ksched.common.warning_record import LIKELY_SELECTOR, Rank, WarningRecord, of_kind, unseen
+from ksched.errors import NoReplay, PluginError
 from ksched.question import MEAN_JCT, OF_SNAPSHOT, SNAPSHOT, WORKFLOW_COMPLETION
 from ksched.report.analysis.advantages import foresight, unscored_placements
 from ksched.report.analysis.comparison import PRIMARY, Comparison, has_reason
@@ -205,10 +206,10 @@ def search_warnings(results: Results, by_run: Iterable[Iterable[WarningRecord]])
 def _incomplete(comparison: Comparison) -> list[str]:
     """Warn of failed metrics, and of runs that failed or have not finished."""
     found = []
-    if comparison.failed_metrics:
-        names = listed(list(comparison.failed_metrics))
-        cause = next(iter(comparison.failed_metrics.values())).message
-        found.append(f"Metrics omitted because they failed on a run: {names}. {capitalised(cause)}.")
+    for kind, reason in ((PluginError, "failed on a run"), (NoReplay, "need a replay")):
+        if failed := {name: error for name, error in comparison.failed_metrics.items() if isinstance(error, kind)}:
+            cause = next(iter(failed.values())).message
+            found.append(f"Metrics omitted because they {reason}: {listed(list(failed))}. {capitalised(cause)}.")
     results = comparison.results
     if skipped := skipped_code(results):
         found.append(f"The metrics of {listed(skipped)} did not run, so the verdict leaves them out; {CONSENT_HINT}.")

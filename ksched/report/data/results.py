@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import cached_property, wraps
 from itertools import groupby
@@ -29,6 +29,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
+from ksched._version import __version__
 from ksched.common.accounting import derive_accounts, held_node
 from ksched.common.accounting.arrays import ints
 from ksched.common.files import read_json
@@ -36,7 +37,7 @@ from ksched.common.nouns import did_you_mean
 from ksched.common.result_directory.axes import axis_columns, check_axis, check_value, displaced_columns, result_columns
 from ksched.common.result_directory.frames import to_pandas
 from ksched.common.result_directory.layout import DECISION_TABLES, OPTIONAL_TABLES, TABLE, TABLES, WARMED_UP
-from ksched.common.result_directory.migrations import MIGRATED_TABLES, added_columns
+from ksched.common.result_directory.migrations import MIGRATED_TABLES, added_columns, release_of
 from ksched.errors import InputError
 from ksched.report.data import counting
 from ksched.report.data.column_arrays import (
@@ -191,7 +192,8 @@ class Run:
         if not any(column.null_count for column in stored.columns):
             return stored
         if table not in self._completed:
-            self._completed[table] = completed(self._spec_for(table), table, self._read(table))
+            with self._needing_replay(table):
+                self._completed[table] = completed(self._spec(), table, self._read(table), self._read("pods"))
         return self._completed[table].select(stored.column_names)
 
     def _is_replayed(self, table: str) -> bool:
@@ -201,13 +203,19 @@ class Run:
         from ksched.experiments.inspection.deferred_tables import decision_tables
 
         if table not in self._completed:
-            self._completed.update(decision_tables(self._spec_for(table), table, self._read("pods")))
+            with self._needing_replay(table):
+                self._completed.update(decision_tables(self._spec(), self._read("pods")))
         return self._completed[table]
 
-    def _spec_for(self, table: str) -> RunSpec:
+    def _needing_replay(self, table: str) -> AbstractContextManager[None]:
+        from ksched.experiments.inspection.deferred_tables import needing_replay
+
+        return needing_replay(table, str(self.path), release_of(self.facts) if "ksched" in self.facts else __version__)
+
+    def _spec(self) -> RunSpec:
         from ksched.experiments.inspection.deferred_tables import stored_spec
 
-        return stored_spec(self.path, table, self._run_code)
+        return stored_spec(self.path, self._run_code)
 
     def _derive_accounts(self) -> dict[str, pa.Table]:
         return derive_accounts(
@@ -278,7 +286,7 @@ class InMemoryRun(Run):
     tables: Mapping[str, Any] = field(default_factory=dict, repr=False)
     spec: RunSpec | None = field(default=None, repr=False, compare=False)
 
-    def _spec_for(self, table: str) -> RunSpec:
+    def _spec(self) -> RunSpec:
         assert self.spec is not None
         return self.spec
 

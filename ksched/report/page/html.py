@@ -18,6 +18,7 @@ from ksched.common.points import points_text
 from ksched.common.readings import Reading, distinct, stored_readings
 from ksched.common.result_directory.layout import kubernetes_of
 from ksched.common.shell import quoted
+from ksched.errors import PluginError
 from ksched.report import charts
 from ksched.report.analysis.axes import varied_axes
 from ksched.report.analysis.comparison import Comparison
@@ -140,7 +141,9 @@ def render(
         tests=tests_table(comparison),
         seeds=validity.describe_seed_variation(comparison),
         horizon=validity.horizon(comparison),
-        failed_metrics=[str(error.message) for error in comparison.failed_metrics.values()],
+        failed_metrics=[
+            str(error.message) for error in comparison.failed_metrics.values() if isinstance(error, PluginError)
+        ],
         unpaired=comparison.unpaired,
         failed=_failed_table(comparison),
         choices=_choices_table(comparison),

@@ -102,7 +102,10 @@ def test_built_in_policies_need_no_consent(moved):
 
 
 @pytest.mark.slow
-def test_the_environment_consents_only_for_the_moment(moved, monkeypatch):
+def test_the_environment_consents_only_for_the_moment(original, moved, monkeypatch, request):
+    plugin = original.parent / "packing.py"
+    plugin.write_text(POLICY)  # a session needs the code that made the run
+    request.addfinalizer(lambda: plugin.write_text(ANNOUNCE + POLICY))
     monkeypatch.setenv(VARIABLE, "1")
     assert ksched.open_run(moved, policy="mine").step().node
     monkeypatch.delenv(VARIABLE)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pickle
+import re
 import sys
 from pathlib import Path
 
@@ -83,7 +84,7 @@ FOUND = [
 def test_a_plugin_is_found(sentence: str, reference: str, name: str, folder: Path) -> None:
     found = registry.find(reference, base=folder)
     assert (found.name, found.cls.__name__, found.reference) == (name, name, reference)
-    assert len(found.source_hash()) == 64
+    assert re.search("[0-9a-f]{64}", found.source_hash())
     assert pickle.loads(pickle.dumps(found.cls)) is found.cls
 
 
