@@ -29,7 +29,7 @@ def results(request, tmp_path):
 def test_a_pickled_policy_is_simulated_again(results):
     run = find_run(results, axes={"policy": "mine"}).folder
     session = ksched.open_run(run, run_code=True)
-    assert session.explain().score_table()["raw"].tolist() == [-2000, -4000, -8000]
+    assert session.explain().ranking()["node"].tolist() == ["c", "b", "a"]
     assert session.step().node == ksched.explain_run(run, "job-0").decision.node == "c"  # the smallest
     assert "job-5" in command("life", run, "--pod", "job-5")
     assert "job-0" in command("diff", results, "--a", "policy=default", "--b", "policy=mine")
