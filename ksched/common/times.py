@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from datetime import UTC, datetime
 from decimal import Decimal
+from typing import Any
 
 from ksched.units import HOUR, MICROSECOND, MILLISECOND, MINUTE, SECOND
 
@@ -69,3 +71,9 @@ def unix_timestamp(seconds: float, *, micro: bool = False) -> str:
 def virtual_time(timestamp: str, epoch: datetime = _EPOCH) -> int:
     """Convert an object's timestamp to nanoseconds since the start, in whole seconds."""
     return int((datetime.fromisoformat(timestamp) - epoch).total_seconds()) * SECOND
+
+
+def replay_horizon_us(replay: Mapping[str, Any]) -> int | None:
+    """Return the time at which the stored options of a replay end it, if they set one."""
+    horizon_ns = replay.get("horizon")
+    return None if horizon_ns is None else int(horizon_ns) // 1000

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import itertools
 import math
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
@@ -12,9 +11,9 @@ from typing import Any
 from ksched.common.documents import Document, KeyPath, merge
 from ksched.errors import InputError, nearest
 from ksched.experiments.file import LATER_TARGETS, SEED, Axis, AxisValue, Experiment
+from ksched.experiments.placeholders import filled
 from ksched.experiments.table_replicates import SIZE_AXIS
 
-PLACEHOLDER = re.compile(r"\$\{([^}]*)\}")
 TABLE_SELECTOR = "table file"
 """Selects one of several tables under ``only_for``. No axis can have this name."""
 _KINDS = ("policy", "trace", "cluster")
@@ -138,7 +137,7 @@ def _cell(experiment: Experiment, chosen: Mapping[str, AxisValue], used: set[str
             data = merge(data, {target: chosen[name].value} if mount else chosen[name].value)
             parts.append((mount, chosen[name].at))
         fragment = Fragment(data, experiment.document, tuple(parts), {})
-        fragments[kind] = _filled(fragment, axes, chosen, used)
+        fragments[kind] = _with_axis_values(fragment, axes, chosen, used)
     if experiment.prices:
         fragments["trace"] = fragments["trace"].with_keys({"edit": {"prices": experiment.prices}})
     names = {name: value.name for name, value in chosen.items()}
@@ -168,26 +167,19 @@ def _merge_order(axes: Mapping[str, Any], kind: str) -> Iterator[str]:
     yield from (name for name, axis in axes.items() if name != kind and axis.target in targets)
 
 
-def _filled(fragment: Fragment, axes: Mapping[str, Axis], chosen: Mapping[str, AxisValue], used: set[str]) -> Fragment:
+def _with_axis_values(
+    fragment: Fragment, axes: Mapping[str, Axis], chosen: Mapping[str, AxisValue], used: set[str]
+) -> Fragment:
     """Substitute a cell's values for each ``${axis}`` in a fragment, and add those axes to ``used``."""
 
-    def fill(data: Any, at: KeyPath) -> Any:
-        if isinstance(data, dict):
-            return {spelled(key, (*at, key)): fill(value, (*at, key)) for key, value in data.items()}
-        if isinstance(data, list):
-            return [fill(item, (*at, index)) for index, item in enumerate(data)]
-        if not isinstance(data, str):
-            return data
-        whole = PLACEHOLDER.fullmatch(data)
-        if whole is None:
-            return spelled(data, at)
-        # A lone placeholder keeps the value's type. For an axis of fragments it gives the fragment's name.
-        value = value_of(whole[1], at)
+    def whole_value(axis: str, at: KeyPath) -> Any:
+        value = value_of(axis, at)
         fragment.filled[at] = value.name
-        return value.value if axes[whole[1]].target is None else value.name
+        # An axis of fragments gives the fragment's name.
+        return value.value if axes[axis].target is None else value.name
 
-    def spelled(text: str, at: KeyPath) -> str:
-        return PLACEHOLDER.sub(lambda match: value_of(match[1], at).name, text)
+    def name_of(axis: str, at: KeyPath) -> str:
+        return value_of(axis, at).name
 
     def value_of(axis: str, at: KeyPath) -> AxisValue:
         if axis not in chosen:
@@ -200,4 +192,4 @@ def _filled(fragment: Fragment, axes: Mapping[str, Axis], chosen: Mapping[str, A
         used.add(axis)
         return chosen[axis]
 
-    return replace(fragment, data=fill(fragment.data, ()))
+    return replace(fragment, data=filled(fragment.data, whole_value, name_of))

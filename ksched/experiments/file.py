@@ -50,6 +50,7 @@ from ksched.common.result_directory.layout import EXPORTS, RUN_COLUMNS, ResultDi
 from ksched.common.slowdown_bound import parse_bound_s
 from ksched.errors import InputError, nearest
 from ksched.experiments.limit_keys import Bounds, Tolerances
+from ksched.experiments.placeholders import scalar_text
 from ksched.experiments.table_replicates import listed_tables, shared_name
 from ksched.experiments.tune_keys import TuneKeys
 from ksched.runs.cluster_options import FEATURE_KEYS, ClusterOptions
@@ -364,7 +365,7 @@ def _searched(document: Document, tune: TuneKeys, axes: dict[str, Axis]) -> dict
             raise InputError(f"{name!r} is both an axis and a tuned argument", where=document.where(at))
         if not _AXIS_NAME.fullmatch(name):
             raise InputError(f"{name!r} cannot be the name of an argument", where=document.where(at))
-        text = str(typed_argument(document, tune, name, argument.first))
+        text = scalar_text(typed_argument(document, tune, name, argument.first))
         found[name] = Axis(name, None, (AxisValue(text, argument.first, at),))
     return found
 
@@ -592,7 +593,7 @@ def _scalar_value(document: Document, item: Any, at: KeyPath, *, seed: bool) -> 
         raise InputError("values in this list must be numbers, strings or booleans", where=document.where(at))
     if isinstance(item, str):
         return AxisValue(item, item, at)
-    return AxisValue(typed or str(item).lower(), item, at)
+    return AxisValue(typed or scalar_text(item), item, at)
 
 
 def _version(document: Document, item: Any, at: KeyPath) -> AxisValue:

@@ -19,6 +19,7 @@ from ksched.common.options import Options
 from ksched.common.readings import Reading
 from ksched.common.result_directory.layout import CELL, SEPARATE_PERIOD, TABLE, WARMED_UP, ResultDirectory
 from ksched.common.signals import ENDLESS_US, signals_of
+from ksched.common.times import replay_horizon_us
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.experiments.expand import Fragment
@@ -209,14 +210,14 @@ class Workloads:
             raise InputError(problem, where=fragment.where(("replicates",)), hint="use seeds, or remove `right_sizing`")
         trace = self.load(whole.trace)
         _, end_us = replicates.measured_interval(trace, replicates.whole_window(trace, 0))
-        if begin_us >= min(end_us, _horizon_us(whole.replay) or end_us):
+        if begin_us >= min(end_us, replay_horizon_us(whole.replay) or end_us):
             problem = "the measured part of the replay ends before the rollout"
             raise InputError(problem, where=fragment.where(), hint="lower `right_sizing.after`")
         replicate = {"kind": WARMED_UP, "index": whole.seed, "label": f"seed {whole.seed}", "keeps_running": True}
         replicate |= {"measure_from_us": begin_us - skipped_us, "measure_to_us": end_us - skipped_us}
         if not skipped_us:
             return replace(whole, replicate=replicate)
-        if _horizon_us(whole.replay) or trace.workloads["deps"].null_count < trace.workloads.num_rows:
+        if replay_horizon_us(whole.replay) or trace.workloads["deps"].null_count < trace.workloads.num_rows:
             problem = "a replay with a horizon or with dependencies cannot begin late"
             raise InputError(problem, where=fragment.where(), hint="remove `right_sizing.warm_up`")
         window = TraceWindow(first_submission(trace) + skipped_us, None, whole.trace.content_hash)
@@ -418,7 +419,7 @@ class Workloads:
         if not whole.trace.has_warm_up or whole.replay["mode"] != "timestamp":
             return whole
         trace = self.load(whole.trace)
-        warm_up = replicates.warm_up_us(trace, None, _horizon_us(whole.replay))
+        warm_up = replicates.warm_up_us(trace, None, replay_horizon_us(whole.replay))
         if warm_up is None:
             return whole
         start, end = replicates.measured_interval(trace, replicates.whole_window(trace, warm_up))
@@ -432,7 +433,7 @@ class Workloads:
             raise InputError("periods, windows and warm-up need arrival times", hint="set replay: {mode: timestamp}")
         if options.separate_periods:
             return _separate_period(whole, trace, options, seed, partial(self._window, summary.source, summary.edits))
-        warm_up = replicates.warm_up_us(trace, options, _horizon_us(whole.replay)) or 0
+        warm_up = replicates.warm_up_us(trace, options, replay_horizon_us(whole.replay)) or 0
         if options.draws:
             kind, label, window = "draw", f"draw {seed}", replicates.whole_window(trace, warm_up)
         elif options.cells:
@@ -470,16 +471,12 @@ def _is_trace_itself(replicate: Mapping[str, Any]) -> bool:
     return has_whole_replay and replicate["index"] == replicates.RECORDED_SEED
 
 
-def _horizon_us(replay: dict[str, Any]) -> int | None:
-    return None if replay.get("horizon") is None else int(replay["horizon"]) // 1000
-
-
 def _check_signals(trace: Trace, replay: dict[str, Any]) -> None:
     """Raise InputError unless a trace's signals cover its nodes, and the shortest replay that it can have."""
     require_series(signals_of(trace.table("signals")), [*cluster_nodes(trace), *later_nodes(trace)], trace.where)
     end_us = first_submission(trace)
     if replay["mode"] == "timestamp":
-        end_us = min(earliest_end(trace), end_us + (_horizon_us(replay) or ENDLESS_US))
+        end_us = min(earliest_end(trace), end_us + (replay_horizon_us(replay) or ENDLESS_US))
     require_span(trace, end_us)
 
 
@@ -543,7 +540,7 @@ def _as_json(edits: TraceEdits) -> str:
 def _windows_of_replay(trace: Trace, options: ReplicateOptions, replay: dict[str, Any]) -> dict[str, Any]:
     """Describe the windows or periods of a replay on the clock of its run, which starts at the first submission."""
     zero = first_submission(trace)
-    chosen = replicates.choose_windows(trace, options, _horizon_us(replay))
+    chosen = replicates.choose_windows(trace, options, replay_horizon_us(replay))
     windows: list[dict[str, Any]] = [
         {"label": one.label, "measure_from_us": max(one.start - zero, 0), "measure_to_us": one.end - zero}
         for one in chosen

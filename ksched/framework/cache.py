@@ -53,7 +53,11 @@ class SchedulerCache:
         """Add a bound pod: confirm the assumption, or move the pod if it was bound elsewhere."""
         uid, node_name = _uid(pod), pod.spec.node_name or ""
         assumed = self._assumed.pop(uid, None)
-        if assumed is not None and not _counts_differently(assumed, pod) and self.table.renew_pod(uid, pod, node_name):
+        if (
+            assumed is not None
+            and not counts_differently(assumed.pod, pod)
+            and self.table.renew_pod(uid, pod, node_name)
+        ):
             return  # Usage is unchanged. Only the pod object is replaced, because preemption reads it.
         counted_on = self.table.node_of(uid)
         if counted_on == node_name:
@@ -79,13 +83,14 @@ class SchedulerCache:
             self.table.remove_pod(uid)
 
 
-def _counts_differently(assumed: PodView, pod: Pod) -> bool:
-    """Return whether a pod's labels or deletion state changed since it was assumed."""
-    before, now = assumed.pod.metadata, pod.metadata
-    return before.labels != now.labels or (before.deletion_timestamp is None) != (now.deletion_timestamp is None)
-
-
 def _uid(pod: Pod) -> str:
     """Return the uid a PodView has, without compiling the spec: most confirmations need no more."""
     meta = pod.metadata
     return meta.uid or f"{meta.namespace or 'default'}/{meta.name}"
+
+
+def counts_differently(old: Pod, new: Pod) -> bool:
+    """Return whether a pod's labels changed or its deletion began, so that its node has to count it again."""
+    if old.metadata.labels != new.metadata.labels:
+        return True
+    return (old.metadata.deletion_timestamp is None) != (new.metadata.deletion_timestamp is None)

@@ -6,10 +6,11 @@ pod it replaces.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
 from ksched.objects.core.pod import Pod
-from ksched.objects.wellknown import GANG, JOB_ANNOTATION, WORKLOAD_ANNOTATION
+from ksched.objects.wellknown import COMPLETION_INDEX, GANG, JOB_ANNOTATION, WORKLOAD_ANNOTATION
 
 POD_GROUP_LABEL: Final = "scheduling.x-k8s.io/pod-group"
 """The label by which the coscheduling plugin of kubernetes-sigs/scheduler-plugins groups pods."""
@@ -45,3 +46,9 @@ def gang_name(pod: Pod) -> str | None:
     if reference is not None:
         return "/".join(filter(None, (reference.name, reference.pod_group, reference.pod_group_replica_key)))
     return pod.metadata.labels.get(POD_GROUP_LABEL) or None
+
+
+def completion_index(annotations: Mapping[str, str]) -> int | None:
+    """Return the completion index in the annotations of a Job's pod; None if it has none."""
+    text = annotations.get(COMPLETION_INDEX, "")
+    return int(text) if text.isdecimal() else None

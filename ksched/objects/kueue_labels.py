@@ -14,7 +14,21 @@ PRIORITY_CLASS: Final = "kueue.x-k8s.io/priority-class"
 POD_GROUP_NAME: Final = "kueue.x-k8s.io/pod-group-name"
 POD_GROUP_TOTAL: Final = "kueue.x-k8s.io/pod-group-total-count"
 POD_SET: Final = "kueue.x-k8s.io/podset-"
-"""The beginning of the pod annotations that ask for a topology."""
+"""The beginning of the annotations of a pod set. Some of them, such as its group's name, ask for no topology."""
+REQUIRED_TOPOLOGY: Final = f"{POD_SET}required-topology"
+PREFERRED_TOPOLOGY: Final = f"{POD_SET}preferred-topology"
+UNCONSTRAINED_TOPOLOGY: Final = f"{POD_SET}unconstrained-topology"
+SLICE_LEVEL: Final = f"{POD_SET}slice-required-topology"
+SLICE_SIZE: Final = f"{POD_SET}slice-size"
+SLICE_LAYERS: Final = f"{SLICE_LEVEL}-constraints"
+TOPOLOGY_KEYS: Final = (
+    REQUIRED_TOPOLOGY,
+    PREFERRED_TOPOLOGY,
+    UNCONSTRAINED_TOPOLOGY,
+    SLICE_LEVEL,
+    SLICE_SIZE,
+    SLICE_LAYERS,
+)
 MANAGED: Final = "kueue.x-k8s.io/managed"
 """Marks a pod that Kueue admits itself, rather than as part of a Job."""
 SOURCE_NAMESPACE: Final = "ksched.dev/namespace"
@@ -37,6 +51,14 @@ _OWNER_KINDS: Final = {
 def pod_group_name(labels: Mapping[str, str], annotations: Mapping[str, str]) -> str | None:
     """Return the name of a pod's group. From 0.18 on, Kueue prefers the annotation (upstream: GetPodGroupName)."""
     return annotations.get(POD_GROUP_NAME) or labels.get(POD_GROUP_NAME)
+
+
+def asks_for_topology(labels: Mapping[str, str], annotations: Mapping[str, str]) -> bool:
+    """Return whether a pod asks for a topology (upstream: IsExplicitlyRequestingTAS).
+
+    Kueue reads only annotations. Labels count too, because a job table gives its pods those.
+    """
+    return any(key in annotations or key in labels for key in TOPOLOGY_KEYS)
 
 
 def absences_of(annotations: Mapping[str, str]) -> list[float]:

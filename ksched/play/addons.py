@@ -14,7 +14,7 @@ from ksched.framework.groups.gangs import tracked_gang
 from ksched.framework.pod_groups import GroupName
 from ksched.objects import Job, KubeObject, Pod
 from ksched.objects.job_identity import POD_GROUP_LABEL
-from ksched.objects.kueue_labels import POD_GROUP_TOTAL, POD_SET, QUEUE_NAME, pod_group_name
+from ksched.objects.kueue_labels import POD_GROUP_TOTAL, QUEUE_NAME, asks_for_topology, pod_group_name
 from ksched.objects.machinery.meta import ObjectMeta
 from ksched.objects.manifests import each_object
 from ksched.objects.unmodelled import KUEUE_GROUP, KUEUE_KINDS, group_of
@@ -101,12 +101,15 @@ def as_gang(obj: KubeObject, number: int) -> KubeObject:
 
     ``number`` distinguishes Jobs whose names are not yet generated.
     """
-    if isinstance(obj, Pod) and _asks_for_topology(meta := obj.metadata):
+    if not isinstance(obj, Pod | Job):
+        return obj
+    meta = obj.metadata if isinstance(obj, Pod) else obj.spec.template.metadata
+    if not asks_for_topology(meta.labels, meta.annotations):
+        return obj
+    if isinstance(obj, Pod):
         name = pod_group_name(meta.labels, meta.annotations)
         size = meta.annotations.get(POD_GROUP_TOTAL, "")
         return obj.replaced(metadata=_in_gang(meta, name, size)) if name and size.isdecimal() else obj
-    if not isinstance(obj, Job) or not _asks_for_topology(meta := obj.spec.template.metadata):
-        return obj
     parallelism = 1 if obj.spec.parallelism is None else obj.spec.parallelism
     pods = obj.spec.completions or parallelism
     if not 0 < pods <= parallelism:  # its last pods might never make a quorum
@@ -115,10 +118,6 @@ def as_gang(obj: KubeObject, number: int) -> KubeObject:
         metadata=_in_gang(meta, obj.name or f"{obj.metadata.generate_name}{number}", str(pods))
     )
     return obj.replaced(spec=obj.spec.replaced(template=template))
-
-
-def _asks_for_topology(meta: ObjectMeta) -> bool:
-    return any(key.startswith(POD_SET) for key in meta.annotations)
 
 
 def _in_gang(meta: ObjectMeta, name: str, size: str) -> ObjectMeta:
@@ -141,7 +140,7 @@ def addon_warnings(cluster: AssembledCluster, applied: list[KubeObject]) -> Iter
                 "and suspended Jobs stay suspended: add a ClusterQueue and a LocalQueue"
             )
     if not any(TOPOLOGY_AWARE in framework.plugins for framework in scheduler.frameworks.values()):
-        asking = next((pod for pod in pods if _asks_for_topology(pod.metadata)), None)
+        asking = next((pod for pod in pods if asks_for_topology(pod.metadata.labels, pod.metadata.annotations)), None)
         if asking is not None:
             yield f"the topology annotations of Pod {asking.key} have no effect: add a Topology of {KUEUE_GROUP}"
     if not any(framework.permits for framework in scheduler.frameworks.values()):

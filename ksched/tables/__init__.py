@@ -10,6 +10,7 @@ Where to change what:
   has what there is.
 """
 
+from ksched.objects.host_ports import HostPort
 from ksched.tables.affinity_terms import AffinityTerm, Namespaces, PodTerms, terms_of
 from ksched.tables.changes import ChangeLog
 from ksched.tables.devices import WHOLE, DeviceState
@@ -20,7 +21,7 @@ from ksched.tables.node_columns import Domains, ImageState, Interner
 from ksched.tables.node_table import ALL_GROUPS, COUNTED, ELSEWHERE, GROUPS, IMAGES, NODE, USAGE, NodeTable, PlacedPod
 from ksched.tables.node_view import DeviceView, NodeView
 from ksched.tables.pod_counts import PodSelector, TermColumn, TermKind
-from ksched.tables.pod_view import EndedPod, ExpectedPod, HostPort, PodView, SpecInfo, compile_spec
+from ksched.tables.pod_view import EndedPod, ExpectedPod, PodView, SpecInfo, compile_spec
 from ksched.tables.unknown_names import UnknownName, noting_unknown_names
 from ksched.tables.usage_history import UsageSamples
 

@@ -17,6 +17,7 @@ import numpy.typing as npt
 
 from ksched.objects import CPU, MEMORY, Node, Taint
 from ksched.objects.core.tolerations import tolerates
+from ksched.objects.host_ports import HostPort
 from ksched.objects.node_labels import NODE_LABELS
 from ksched.objects.node_power import annotated_pue, annotated_watts
 from ksched.objects.resources import amounts
@@ -40,7 +41,7 @@ from ksched.tables.node_table import (
     NodeTable,
 )
 from ksched.tables.pod_counts import CountColumn, PodSelector, TermColumn, TermKind, pod_selector
-from ksched.tables.pod_view import HostPort, PodView
+from ksched.tables.pod_view import PodView
 from ksched.tables.run_times import annotated_speed, shown_inputs
 from ksched.tables.signals import Forecast, shown_signals
 from ksched.tables.unknown_names import note, note_column, note_input, watched_nodes

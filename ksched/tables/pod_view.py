@@ -7,7 +7,7 @@ kept in a :class:`SpecInfo`; a :class:`PodView` adds the pod's own metadata.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, fields, replace
 from functools import lru_cache
 from operator import attrgetter
@@ -25,7 +25,8 @@ from ksched.objects import (
 )
 from ksched.objects.core.volumes import Volume
 from ksched.objects.gpu import device_indices
-from ksched.objects.job_identity import gang_name, job_name
+from ksched.objects.host_ports import HostPort, host_ports
+from ksched.objects.job_identity import completion_index, gang_name, job_name
 from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.machinery.selectors import requirement_matches
 from ksched.objects.resources import amount as amount_of
@@ -40,7 +41,6 @@ from ksched.objects.resources import (
 from ksched.objects.spec_templates import template_of
 from ksched.objects.wellknown import (
     APP_LABEL,
-    COMPLETION_INDEX,
     DEADLINE,
     DEFAULT_NAMESPACE,
     DEFAULT_SCHEDULER,
@@ -65,15 +65,6 @@ from ksched.tables.usage_history import Unknown, UsageSamples, history_of, query
 from ksched.tables.volumes import VolumeUse, relevant_volumes, volume_uses
 
 _SPEC_CACHE_SIZE = 1 << 16
-_ANY_IP = "0.0.0.0"
-
-
-class HostPort(NamedTuple):
-    """A host port that a pod requests."""
-
-    ip: str
-    protocol: str
-    port: int
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -197,7 +188,7 @@ class PodView:
     @property
     def index(self) -> int:
         """The completion index, 0 where absent."""
-        return completion_index(self.plain_annotations)
+        return completion_index(self.plain_annotations) or 0
 
     @property
     def labels(self) -> Mapping[str, str]:
@@ -633,12 +624,6 @@ def pairing_id(annotations: Mapping[str, str], key: str) -> str:
     return annotations.get(WORKLOAD_ANNOTATION) or key
 
 
-def completion_index(annotations: Mapping[str, str]) -> int:
-    """Return the Job completion index in the annotations; 0 if absent."""
-    index = annotations.get(COMPLETION_INDEX)
-    return int(index) if index and index.isdecimal() else 0
-
-
 def _number(text: str | None) -> float | None:
     """Return the number an annotation holds; None where there is none."""
     try:
@@ -673,8 +658,8 @@ def _compile(spec: PodSpec) -> SpecInfo:
         held_nonzero=held_nonzero_requests(spec),
         held_without_sidecars=held_nonzero_without_sidecars(spec),
         tolerations=spec.tolerations,
-        host_ports=_host_ports(spec.containers),
-        sidecar_ports=_host_ports(c for c in spec.init_containers if is_sidecar(c)),
+        host_ports=host_ports(spec.containers),
+        sidecar_ports=host_ports(c for c in spec.init_containers if is_sidecar(c)),
         images=tuple(normalized_image(c.image) for c in (*spec.init_containers, *spec.containers) if c.image),
         image_volumes=tuple(
             normalized_image(v.image.reference) for v in spec.volumes if v.image is not None and v.image.reference
@@ -689,15 +674,6 @@ def _compile(spec: PodSpec) -> SpecInfo:
 def _pod_affinity(spec: PodSpec) -> bool:
     affinity = spec.affinity
     return affinity is not None and (affinity.pod_affinity is not None or affinity.pod_anti_affinity is not None)
-
-
-def _host_ports(containers: Iterable[Container]) -> tuple[HostPort, ...]:
-    return tuple(
-        HostPort(port.host_ip or _ANY_IP, port.protocol or "TCP", port.host_port)
-        for container in containers
-        for port in container.ports
-        if port.host_port
-    )
 
 
 def normalized_image(name: str) -> str:

@@ -6,11 +6,10 @@ from collections.abc import Iterable
 
 import numpy as np
 
+from ksched.objects.host_ports import ANY_ADDRESS, HostPort
 from ksched.tables.arrays import BoolArray, IntArray, add_count
 from ksched.tables.column import NodeTableColumn
-from ksched.tables.pod_view import HostPort, PodView, SpecInfo
-
-_ANY_IP = "0.0.0.0"
+from ksched.tables.pod_view import PodView, SpecInfo
 
 
 class PortColumns(NodeTableColumn):
@@ -40,7 +39,7 @@ class PortColumns(NodeTableColumn):
             used_rows
             for ip, protocol, port in wanted
             for used_ip, used_rows in self._used.get((protocol, port), {}).items()
-            if used_rows and (ip == used_ip or _ANY_IP in (ip, used_ip))
+            if used_rows and (ip == used_ip or ANY_ADDRESS in (ip, used_ip))
         ]
         if rows is None:
             taken = np.zeros(n, dtype=np.bool_)

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from ksched.common.documents import KeyPath
 from ksched.errors import InputError
-from ksched.experiments.expand import PLACEHOLDER
 from ksched.experiments.file import SEED, TARGETS, Experiment, plain_keys, rewritten, typed_argument
+from ksched.experiments.placeholders import filled, scalar_text
 
 Values = Mapping[str, Any]
 """Argument -> value."""
@@ -48,18 +49,13 @@ def searched_policy(experiment: Experiment) -> str:
     return found[0]
 
 
-def filled(data: Any, values: Values) -> Any:
-    """Substitute ``values`` in ``data``; a placeholder on its own keeps the value's type."""
-    if isinstance(data, dict):
-        return {filled(key, values): filled(value, values) for key, value in data.items()}
-    if isinstance(data, list):
-        return [filled(item, values) for item in data]
-    if not isinstance(data, str):
-        return data
-    whole = PLACEHOLDER.fullmatch(data)
-    if whole is not None and whole[1] in values:
-        return values[whole[1]]
-    return PLACEHOLDER.sub(lambda match: str(values.get(match[1], match[0])), data)
+def with_values(data: Any, values: Values) -> Any:
+    """Substitute the values of tuned arguments in ``data``, and keep the placeholders of axes."""
+
+    def value_of(name: str, at: KeyPath) -> Any:
+        return values.get(name, f"${{{name}}}")
+
+    return filled(data, value_of, lambda name, at: scalar_text(value_of(name, at)))
 
 
 def with_candidates(
@@ -77,7 +73,7 @@ def with_candidates(
         if value.name == policy:
             for name, values in candidates.items():
                 typed = {key: typed_argument(document, tune, key, one) for key, one in values.items()}
-                policies[name] = filled(fragment, typed)
+                policies[name] = with_values(fragment, typed)
         elif not training or value.name == experiment.baseline["policy"]:
             policies[value.name] = fragment
     train = document.as_typed(tune.train, ("tune", "train")) if training else {}

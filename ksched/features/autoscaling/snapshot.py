@@ -19,7 +19,7 @@ from ksched.cluster.controllers.apps.daemon_pods import is_updated, unpinned_pod
 from ksched.cluster.scaling_port import ScalingPort
 from ksched.cluster.scheduler.port import Handlers
 from ksched.framework import Framework, SchedulerConfiguration
-from ksched.framework.cache import node_table
+from ksched.framework.cache import counts_differently, node_table
 from ksched.framework.decide.evaluation import DecidingPlugins
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.plain import PlainEvaluation
@@ -574,7 +574,7 @@ class ClusterSnapshot(Trials):
         known = self.pending.pop(uid, None)
         if known is None and self.table.node_of(uid) == node_name:
             before = self.table.pods_by_uid(node_name)[uid].pod
-            if not _counts_differently(before.pod, pod):
+            if not counts_differently(before.pod, pod):
                 for table in self._changing():
                     table.renew_pod(uid, pod)
                 return
@@ -612,13 +612,6 @@ class ClusterSnapshot(Trials):
         if node_name in self.last_pod_event and not is_daemon(pod):
             self.last_pod_event[node_name] = self._kernel.now
         self._on_change()
-
-
-def _counts_differently(old: Pod, new: Pod) -> bool:
-    """Test whether a pod's labels changed or its deletion began."""
-    if old.metadata.labels != new.metadata.labels:
-        return True
-    return (old.metadata.deletion_timestamp is None) != (new.metadata.deletion_timestamp is None)
 
 
 def is_unschedulable(pod: Pod) -> bool:

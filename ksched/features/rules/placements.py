@@ -19,7 +19,7 @@ from ksched.framework import Framework, load_configuration
 from ksched.framework.configure import registry
 from ksched.framework.configure.profile import Enabled, Profile
 from ksched.objects import gpu_request
-from ksched.objects.kueue_labels import POD_SET
+from ksched.objects.kueue_labels import REQUIRED_TOPOLOGY
 from ksched.objects.node_labels import topology_label
 from ksched.runs.feature import Setup
 from ksched.runs.recording.pod_log import PodLog
@@ -32,7 +32,6 @@ Devices = tuple[int, ...]
 Check = Callable[[PodView, int, Devices], str | None]
 """Returns why a pod may not have the node of a row with these GPU devices, or None if it may."""
 
-_REQUIRED_TOPOLOGY = f"{POD_SET}required-topology"
 _POINTS = ("preFilter", "filter")
 _SCHEMA = pa.schema({"t_us": pa.int64()} | dict.fromkeys(("pod", "node", "rule", "reason"), pa.string()))
 
@@ -99,7 +98,7 @@ def _checks(setup: Setup, scheduler: Scheduler) -> dict[str, Check]:
     has_shares = any(gpu and gpu.milli < WHOLE for gpu in map(gpu_request, shapes_of(trace).templates()))
     if has_shares and not claims_gpus(setup.replay):
         checks[GPU_DEVICES] = partial(_device_shortage, table)
-    if has_pod_key(trace, _REQUIRED_TOPOLOGY):
+    if has_pod_key(trace, REQUIRED_TOPOLOGY):
         checks[TOPOLOGY] = _Domains(table)
     return checks
 
@@ -166,7 +165,7 @@ class _Domains:
         """By gang and uid, the domain of each pod's latest reservation."""
 
     def __call__(self, pod: PodView, row: int, devices: Devices) -> str | None:
-        level = pod.annotations.get(_REQUIRED_TOPOLOGY) or pod.labels.get(_REQUIRED_TOPOLOGY)
+        level = pod.annotations.get(REQUIRED_TOPOLOGY) or pod.labels.get(REQUIRED_TOPOLOGY)
         if level is None or pod.gang is None:
             return None
         labels = self._table.nodes[row].metadata.labels

@@ -113,7 +113,7 @@ class Owners:
             return False
         active = len(self._pods_of(owner))
         if isinstance(owner, Job):
-            return not is_stopping(owner) and active < _wanted_pods(owner)
+            return not is_stopping(owner) and active < owner.wanted_pods
         return active < (owner.spec.replicas or 0)
 
     def _owner(self, pod: Pod) -> Controller | None:
@@ -132,10 +132,3 @@ class Owners:
                 if (reference := pod.metadata.controller) is not None:
                     self._by_owner[reference.uid].append(pod)
         return self._by_owner[owner.metadata.uid]
-
-
-def _wanted_pods(job: Job) -> int:
-    parallelism = job.spec.parallelism or 0
-    if job.spec.completions is None:
-        return parallelism
-    return min(parallelism, job.spec.completions - (job.status.succeeded or 0))

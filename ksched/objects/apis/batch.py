@@ -72,6 +72,14 @@ class Job(KubeObject):
     spec: Struct[JobSpec] = Field(default_factory=JobSpec)
     status: Struct[JobStatus] = Field(default_factory=JobStatus)
 
+    @property
+    def wanted_pods(self) -> int:
+        """The number of pods that it runs at once. An unset parallelism is 1, as the api-server would default it."""
+        parallelism = 1 if self.spec.parallelism is None else self.spec.parallelism
+        if self.spec.completions is None:
+            return parallelism
+        return min(parallelism, self.spec.completions - (self.status.succeeded or 0))
+
 
 def _job_defaults(job: Job) -> Job:
     spec = job.spec

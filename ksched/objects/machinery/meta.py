@@ -39,6 +39,11 @@ class ObjectMeta(KubeModel):
     managed_fields: Any = None
 
     @property
+    def is_exported(self) -> bool:
+        """Whether the object comes from a cluster: it has a field that only an api-server sets."""
+        return bool(self.uid or self.resource_version or self.creation_timestamp)
+
+    @property
     def controller(self) -> OwnerReference | None:
         """The owner reference of the managing controller, if any."""
         for reference in self.owner_references:

@@ -6,6 +6,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from ksched.common.times import replay_horizon_us
+
 if TYPE_CHECKING:
     from ksched.report.data.results import Results, Run, RunTables
 
@@ -66,8 +68,7 @@ def has_horizon(run: RunTables) -> bool:
 
 def horizon_us(run: Run) -> int | None:
     """Return the time at which the experiment ends the run, if it sets one."""
-    horizon_ns = (run.config.get("replay") or {}).get("horizon")
-    return None if horizon_ns is None else int(horizon_ns) // 1000
+    return replay_horizon_us(run.config.get("replay") or {})
 
 
 def method_warnings(results: Results) -> list[str]:

@@ -10,14 +10,14 @@ from functools import partial
 
 from ksched.cluster.apiserver.errors import Then
 from ksched.cluster.cluster import Cluster
-from ksched.cluster.controllers.common.pods import controller_reference, is_finished, pod_from_template
+from ksched.cluster.controllers.common.pods import controller_reference, is_active, is_finished, pod_from_template
 from ksched.cluster.controllers.common.workqueue import Call, Steps, WorkQueue, in_batches
 from ksched.cluster.controllers.config import POD_COLLECTION_PERIOD
 from ksched.cluster.priorities import PERIODIC
 from ksched.objects import Deployment, Pod, ReplicaSet, default
 from ksched.objects.wellknown import FAILED, WORKLOAD_ANNOTATION
 from ksched.runs.direct.omitted import NeedsFullModel, guarded
-from ksched.runs.direct.store import Owner, PodStore, StoredPod, is_active
+from ksched.runs.direct.store import Owner, PodStore, StoredPod
 from ksched.sim.kernel import Kernel
 
 

@@ -46,7 +46,7 @@ def chosen_annotations(annotations: Mapping[str, Any] | None) -> dict[str, str]:
 
 def written_annotations(objects: Sequence[KubeObject]) -> list[str]:
     """List the keys in the nodes, pods and templates that a user wrote. Those from a cluster may hold its secrets."""
-    if any(isinstance(obj, Pod) and (_is_exported(obj) or obj.metadata.controller) for obj in objects):
+    if any(isinstance(obj, Pod) and (obj.metadata.is_exported or obj.metadata.controller) for obj in objects):
         return []
     keys: set[str] = set()
     for obj in objects:
@@ -55,10 +55,6 @@ def written_annotations(objects: Sequence[KubeObject]) -> list[str]:
             continue
         if KEPT_ANNOTATIONS in holder.metadata.annotations:  # a snapshot has its own choice
             return []
-        if not _is_exported(obj):
+        if not obj.metadata.is_exported:
             keys.update(holder.metadata.annotations)
     return sorted(key for key in keys if not _RESERVED.match(key))
-
-
-def _is_exported(obj: KubeObject) -> bool:
-    return bool(obj.metadata.resource_version or obj.metadata.creation_timestamp)

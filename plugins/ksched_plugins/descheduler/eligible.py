@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import numpy as np
-
 from ksched.framework.descheduling import PREFER_NO_EVICTION
-from ksched.objects.core.tolerations import NO_EXECUTE, NO_SCHEDULE, find_untolerated
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray
 from ksched_plugins.kubernetes.node_selection import selected_by
+from ksched_plugins.kubernetes.taint_toleration import tolerated_nodes
 
 _QUALITY = ("BestEffort", "Burstable", "Guaranteed")
 
@@ -24,12 +22,6 @@ def matching(pod: PodView, nodes: NodeView) -> BoolArray:
     return selected_by(pod.spec, nodes)
 
 
-def tolerated(pod: PodView, nodes: NodeView) -> BoolArray:
-    """Return the nodes whose scheduling taints the pod tolerates, bool[n]."""
-    effects = (NO_SCHEDULE, NO_EXECUTE)
-    return nodes.per_taints(lambda taints: find_untolerated(taints, pod.tolerations, effects) is None, np.bool_)
-
-
 def eligible(pod: PodView, nodes: NodeView) -> BoolArray:
     """Return the nodes that the pod both selects and tolerates, bool[n]."""
-    return matching(pod, nodes) & tolerated(pod, nodes)
+    return matching(pod, nodes) & tolerated_nodes(pod, nodes)

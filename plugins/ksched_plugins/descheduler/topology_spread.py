@@ -14,9 +14,10 @@ from ksched.framework.descheduling import DeschedulingCycle
 from ksched.objects import LabelSelectorMatcher, TopologySpreadConstraint
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray
-from ksched_plugins.descheduler.eligible import matching, tolerated
+from ksched_plugins.descheduler.eligible import matching
 from ksched_plugins.descheduler.selection import SelectingArgs
 from ksched_plugins.kubernetes.spread_constraints import HONOR, IGNORE, selector_of
+from ksched_plugins.kubernetes.taint_toleration import tolerated_nodes
 
 
 class TopologySpreadArgs(SelectingArgs):
@@ -87,7 +88,7 @@ def _included(constraint: TopologySpreadConstraint, pod: PodView, nodes: NodeVie
     if (constraint.node_affinity_policy or HONOR) == HONOR:
         included &= matching(pod, nodes)
     if (constraint.node_taints_policy or IGNORE) == HONOR:
-        included &= tolerated(pod, nodes)
+        included &= tolerated_nodes(pod, nodes)
     return included
 
 

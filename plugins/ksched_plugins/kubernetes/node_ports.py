@@ -11,12 +11,12 @@ from collections.abc import Hashable, Sequence
 from ksched.framework import DEFAULT_FEATURES, Action, ClusterEvent, Cycle, EventToRegister, Features, Status
 from ksched.framework.events import NODE, POD
 from ksched.objects import Pod
+from ksched.objects.host_ports import ports_conflict
 from ksched.tables import HostPort, NodeView, PodView
 from ksched.tables.arrays import BoolArray
 from ksched_plugins.kubernetes.pods_in_words import first
 
 REASON = "node(s) didn't have free ports for the requested pod ports"
-ANY_ADDRESS = "0.0.0.0"
 
 
 class NodePorts:
@@ -53,7 +53,7 @@ class NodePorts:
         for port in self._ports(pod):
             if node.port_conflicts([port])[0]:
                 holders = (
-                    other for other in node.pods() if any(_conflict(port, taken) for taken in self._ports(other))
+                    other for other in node.pods() if any(ports_conflict(port, taken) for taken in self._ports(other))
                 )
                 detail = ", a containerPort exposed by hostNetwork," if pod.spec.host_network else ""
                 remedies.append(f"host port {port.port}/{port.protocol}{detail} is taken by {first(holders)}")
@@ -67,9 +67,4 @@ class NodePorts:
         if not old.spec.node_name:
             return False
         held = self._ports(PodView(old))
-        return any(_conflict(wanted, taken) for wanted in self._ports(pod) for taken in held)
-
-
-def _conflict(a: HostPort, b: HostPort) -> bool:
-    anywhere = ANY_ADDRESS in (a.ip, b.ip) or a.ip == b.ip
-    return anywhere and (a.protocol, a.port) == (b.protocol, b.port)
+        return any(ports_conflict(wanted, taken) for wanted in self._ports(pod) for taken in held)

@@ -16,7 +16,7 @@ from pydantic import field_validator, model_validator
 
 from ksched.framework import Action, ClusterEvent, Cycle, EventToRegister, Reject, Status
 from ksched.framework.events import NODE, POD
-from ksched.objects import TopologySpreadConstraint, find_untolerated
+from ksched.objects import TopologySpreadConstraint
 from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.tables import Domains, Memo, NodeView, PodSelector, PodView
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, IntArray
@@ -35,13 +35,13 @@ from ksched_plugins.kubernetes.spread_constraints import (
     versions,
 )
 from ksched_plugins.kubernetes.spread_hints import after_node_change, after_pod_change
+from ksched_plugins.kubernetes.taint_toleration import tolerated_nodes
 from ksched_plugins.plugin_args import PluginArgs
 
 REASON_SKEW = "node(s) didn't match pod topology spread constraints"
 REASON_LABEL = f"{REASON_SKEW} (missing required label)"
 
 MAX_SCORE = 100
-_HARD_EFFECTS = ("NoSchedule", "NoExecute")
 
 
 class PodTopologySpreadArgs(PluginArgs):
@@ -340,7 +340,7 @@ def _lay_out(constraints: Constraints, pod: PodView, cluster: NodeView, token: D
     if any(constraint.honor_affinity for constraint in constraints.each):
         fits = selected_by(pod.spec, cluster)
     if any(constraint.honor_taints for constraint in constraints.each):
-        tolerated = _tolerated(pod, cluster)
+        tolerated = tolerated_nodes(pod, cluster)
     parts = []
     for constraint in constraints.each:
         taking_part = labelled if constraints.all_keys else everywhere
@@ -362,11 +362,6 @@ def _part(domains: Domains, taking_part: BoolArray) -> Part:
     inhabited = inhabited[inhabited != 0]
     dense = slice(1, None) if len(inhabited) == eligible.size - 1 else inhabited
     return Part(domains, eligible, dense, len(inhabited), bool(domains.labelled.all()))
-
-
-def _tolerated(pod: PodView, nodes: NodeView) -> BoolArray:
-    """Return the nodes whose scheduling taints the pod tolerates, bool[n]."""
-    return nodes.per_taints(lambda t: find_untolerated(t, pod.tolerations, _HARD_EFFECTS) is None, np.bool_)
 
 
 def _too_many(constraint: Constraint, part: Part, change: dict[int, int], nodes: NodeView) -> BoolArray | None:
@@ -399,7 +394,7 @@ def _skew(constraint: Constraint, part: Part, domain: int, pod: PodView, node: N
     rows = np.flatnonzero(part.eligible.ids == emptiest)
     other = f"{key}={cluster.label(key)[rows[0]]}"
     message = f"{here} and {other} has {pods[emptiest]}: one more breaks maxSkew {constraint.max_skew}"
-    if not constraint.honor_taints and not _tolerated(pod, cluster)[rows].any():
+    if not constraint.honor_taints and not tolerated_nodes(pod, cluster)[rows].any():
         return f"{message}; {other} counts although its taints keep the pod away, unless nodeTaintsPolicy is Honor"
     if not constraint.honor_affinity and not selected_by(pod.spec, cluster)[rows].any():
         return f"{message}; {other} counts although its labels keep the pod away, unless nodeAffinityPolicy is Honor"

@@ -22,7 +22,7 @@ from ksched.framework import (
 from ksched.framework.events import NODE, TARGET_POD
 from ksched.objects import Node, Taint, Toleration, find_untolerated, tolerates
 from ksched.tables import NodeView, PodView
-from ksched.tables.arrays import Int64Array
+from ksched.tables.arrays import BoolArray, Int64Array
 
 HARD_EFFECTS = ("NoSchedule", "NoExecute")
 SOFT_EFFECT = "PreferNoSchedule"
@@ -115,3 +115,8 @@ def _tolerated_now(pod: PodView, old: Node | None, new: Node) -> bool:
 
 def _tolerates(pod: PodView, node: Node) -> bool:
     return find_untolerated(node.spec.taints, pod.tolerations, HARD_EFFECTS) is None
+
+
+def tolerated_nodes(pod: PodView, nodes: NodeView) -> BoolArray:
+    """Return the nodes whose scheduling taints the pod tolerates, bool[n]."""
+    return nodes.per_taints(lambda taints: find_untolerated(taints, pod.tolerations, HARD_EFFECTS) is None, np.bool_)

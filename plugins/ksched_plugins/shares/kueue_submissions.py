@@ -18,6 +18,7 @@ from ksched.objects.kueue_labels import (
     QUEUE_NAME,
     SOURCE_NAMESPACE,
     WORKLOAD_PRIORITY,
+    asks_for_topology,
     owner_key,
     owners_of,
     pod_group_name,
@@ -31,7 +32,6 @@ from ksched_plugins.shares.kueue_manifests import KueueObjects
 from ksched_plugins.shares.kueue_spec import KueueArgs, requests_of
 from ksched_plugins.shares.owners import owner_of
 from ksched_plugins.shares.quota import ClusterQueue, PodSet
-from ksched_plugins.topology.constraints import KEYS
 
 Key = tuple[str, str]
 """The namespace and name of a workload."""
@@ -247,7 +247,7 @@ class Submissions:
 
     def pod_set(self, pod: PodView, queue: ClusterQueue) -> PodSet:
         """Return what a pod requests of a queue, and the flavors that it can use."""
-        asks = self.uses_topology and _asks_for_topology(pod)
+        asks = self.uses_topology and asks_for_topology(pod.labels, pod.annotations)
         known = self._pod_sets[queue.name, asks]
         found = known.get(pod.info)
         if found is None:
@@ -338,7 +338,7 @@ class Submissions:
         if self._objects.cluster_queues[queue.name].stop_policy != "None":
             yield f"ClusterQueue {queue.name} is stopped (stopPolicy)"
         if (group := unusable_group(queue, self.pod_set(pod, queue))) is not None:
-            asks = _asks_for_topology(pod)
+            asks = asks_for_topology(pod.labels, pod.annotations)
             reasons = "; ".join(
                 str(mismatch(one, pod.spec) or topology_mismatch(queue, one, asks)) for one in group.flavors
             )
@@ -386,10 +386,6 @@ def _is_ready(owner: KubeObject | None) -> bool:
     if isinstance(owner, Job):
         return (owner.status.ready or 0) + (owner.status.succeeded or 0) >= min(_counts(owner))
     return isinstance(owner, StatefulSet) and (owner.status.ready_replicas or 0) >= size_of(owner)
-
-
-def _asks_for_topology(pod: PodView) -> bool:
-    return any(key in pod.annotations or key in pod.labels for key in KEYS)
 
 
 def _key_of(owner: KubeObject) -> Key:

@@ -17,11 +17,11 @@ import numpy as np
 
 from ksched.framework import JobPlan, JobTable, NodeRequest
 from ksched.objects import Node, ObjectMeta, Pod
+from ksched.objects.kueue_labels import UNCONSTRAINED_TOPOLOGY
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int64Array
 from ksched_plugins.shares.kueue_job import KueueJob
 from ksched_plugins.shares.quota import ClusterQueue, Flavor, PodSet, Workload
-from ksched_plugins.topology.constraints import UNCONSTRAINED
 
 _Chooser = Callable[[NodeRequest], list[int]]
 _Labels = tuple[tuple[str, str], ...]
@@ -119,7 +119,7 @@ class TopologyAssignments:
         cls, plan: JobPlan, jobs: Mapping[str, KueueJob], queues: Iterable[ClusterQueue]
     ) -> TopologyAssignments | None:
         """Return None if the profile has no topology policy."""
-        pod = PodView(Pod(metadata=ObjectMeta(name="implied", annotations={UNCONSTRAINED: "true"})))
+        pod = PodView(Pod(metadata=ObjectMeta(name="implied", annotations={UNCONSTRAINED_TOPOLOGY: "true"})))
         implied = plan.node_chooser([pod], 1)
         return None if implied is None else cls(plan, implied, jobs, queues)
 

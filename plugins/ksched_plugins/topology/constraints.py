@@ -12,7 +12,14 @@ from pydantic import Field
 
 from ksched.common.documents import each_document, validated
 from ksched.errors import InputError, nearest
-from ksched.objects.kueue_labels import POD_SET
+from ksched.objects.kueue_labels import (
+    PREFERRED_TOPOLOGY,
+    REQUIRED_TOPOLOGY,
+    SLICE_LAYERS,
+    SLICE_LEVEL,
+    SLICE_SIZE,
+    UNCONSTRAINED_TOPOLOGY,
+)
 from ksched.objects.manifests import each_object
 from ksched.objects.node_labels import topology_label
 from ksched.objects.unmodelled import KUEUE_GROUP, group_of
@@ -20,12 +27,6 @@ from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched_plugins.plugin_args import PluginArgs
 from ksched_plugins.topology.domains import Constraint
 
-REQUIRED, PREFERRED, UNCONSTRAINED = (
-    f"{POD_SET}{kind}-topology" for kind in ("required", "preferred", "unconstrained")
-)
-SLICE_LEVEL, SLICE_SIZE = f"{POD_SET}slice-required-topology", f"{POD_SET}slice-size"
-SLICE_LAYERS = f"{SLICE_LEVEL}-constraints"
-KEYS = (REQUIRED, PREFERRED, UNCONSTRAINED, SLICE_LEVEL, SLICE_SIZE, SLICE_LAYERS)
 MAX_LEVELS = 16
 
 
@@ -76,7 +77,7 @@ def read_levels(file: str, name: str | None) -> tuple[str, ...]:
 
 
 def constraint_of(asked: Mapping[str, str], levels: Sequence[str]) -> Constraint:
-    """Parse a job's values of :data:`KEYS`; without any, it is unconstrained.
+    """Parse a job's values of ``TOPOLOGY_KEYS``; without any, it is unconstrained.
 
     Raises:
         ValueError: Kueue would refuse them, or they name an unknown level.
@@ -90,13 +91,13 @@ def constraint_of(asked: Mapping[str, str], levels: Sequence[str]) -> Constraint
             raise ValueError(f"{level!r} is not a topology level; {hint}")
         return labels.index(label)
 
-    if sum(key in asked for key in (REQUIRED, PREFERRED, UNCONSTRAINED)) > 1:
+    if sum(key in asked for key in (REQUIRED_TOPOLOGY, PREFERRED_TOPOLOGY, UNCONSTRAINED_TOPOLOGY)) > 1:
         raise ValueError("it has more than one of the required, preferred and unconstrained topology annotations")
     slices = tuple((number(level), size) for level, size in _slices(asked))
-    if REQUIRED in asked:
-        constraint = Constraint(number(asked[REQUIRED]), "required", slices)
-    elif PREFERRED in asked:
-        constraint = Constraint(number(asked[PREFERRED]), "preferred", slices)
+    if REQUIRED_TOPOLOGY in asked:
+        constraint = Constraint(number(asked[REQUIRED_TOPOLOGY]), "required", slices)
+    elif PREFERRED_TOPOLOGY in asked:
+        constraint = Constraint(number(asked[PREFERRED_TOPOLOGY]), "preferred", slices)
     else:
         constraint = Constraint(0 if slices else len(levels) - 1, "unconstrained", slices)
     if slices and slices[0][0] < constraint.level:

@@ -13,20 +13,12 @@ from ksched.errors import InputError
 from ksched.framework import JobPlan, JobTable, NodeRequest
 from ksched.framework.configure.input_files import InputFile
 from ksched.objects import Node
-from ksched.objects.kueue_labels import POD_SET
+from ksched.objects.kueue_labels import POD_SET, PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY, TOPOLOGY_KEYS
 from ksched.objects.node_labels import topology_label
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, Int64Array
 from ksched_plugins.plugin_args import PluginArgs
-from ksched_plugins.topology.constraints import (
-    KEYS,
-    MAX_LEVELS,
-    PREFERRED,
-    REQUIRED,
-    check_levels,
-    constraint_of,
-    read_levels,
-)
+from ksched_plugins.topology.constraints import MAX_LEVELS, check_levels, constraint_of, read_levels
 from ksched_plugins.topology.domains import Assignment, Constraint, Hierarchy, Mode, incomplete_slices
 
 _Asked = tuple[tuple[str, str], ...]
@@ -49,7 +41,11 @@ class LevelArgs(PluginArgs):
     @property
     def asked(self) -> _Asked:
         """The annotations that say the same."""
-        return tuple((key, level) for key, level in ((REQUIRED, self.required), (PREFERRED, self.preferred)) if level)
+        return tuple(
+            (key, level)
+            for key, level in ((REQUIRED_TOPOLOGY, self.required), (PREFERRED_TOPOLOGY, self.preferred))
+            if level
+        )
 
 
 class Rule(LevelArgs):
@@ -184,7 +180,7 @@ class TopologyAware:
         first = pods[0]
         for pod in {id(pod.annotations): pod for pod in pods}.values():
             for given in (pod.annotations, pod.labels):
-                if asked := tuple((key, given[key]) for key in KEYS if key in given):
+                if asked := tuple((key, given[key]) for key in TOPOLOGY_KEYS if key in given):
                     return asked
         if first.gang is None:
             return None

@@ -6,14 +6,13 @@ from random import Random
 
 import pytest
 
-from ksched.objects.kueue_labels import PRIORITY_CLASS
+from ksched.objects.kueue_labels import PRIORITY_CLASS, REQUIRED_TOPOLOGY, UNCONSTRAINED_TOPOLOGY
 from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.sim import SECOND
-from ksched_plugins.topology.constraints import REQUIRED, UNCONSTRAINED
 from tests.plugins.shares.test_kueue_manifests import QUEUE, Played, job, kueue, pod, quota, service, template
 
 pytestmark = pytest.mark.slow
-RACK = {REQUIRED: "rack"}
+RACK = {REQUIRED_TOPOLOGY: "rack"}
 
 
 def header(cpu=1, span="30m", **changed):
@@ -149,7 +148,7 @@ def test_the_next_flavor_is_tried_if_the_nodes_of_the_first_are_full(tmp_path):
 
 
 def test_in_a_mixed_queue_the_annotation_decides_between_the_flavors(tmp_path):
-    jobs = [work("plain", 1, 1), work("x", 2, 1, {UNCONSTRAINED: "true"}), work("z", 1, 1, RACK)]
+    jobs = [work("plain", 1, 1), work("x", 2, 1, {UNCONSTRAINED_TOPOLOGY: "true"}), work("z", 1, 1, RACK)]
     played = Played(tmp_path, *two_flavors(flavor("g", None)), *jobs)
     assert [nodes_of(played, name)[0][0] for name in ("plain", "x", "z")] == ["b", "a", "a"]
     assert played.starts("z") == [10]

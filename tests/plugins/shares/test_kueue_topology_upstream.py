@@ -11,12 +11,18 @@ import pytest
 
 from ksched.cluster.kubelet.node.admission import NodeAllocation
 from ksched.objects import parse
-from ksched.objects.kueue_labels import POD_GROUP_NAME, POD_GROUP_TOTAL, PRIORITY_CLASS, QUEUE_NAME
+from ksched.objects.kueue_labels import (
+    POD_GROUP_NAME,
+    POD_GROUP_TOTAL,
+    PREFERRED_TOPOLOGY,
+    PRIORITY_CLASS,
+    QUEUE_NAME,
+    REQUIRED_TOPOLOGY,
+)
 from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.sim import SECOND
 from ksched.testing import Cluster
 from ksched_plugins.shares.admission import Admission
-from ksched_plugins.topology.constraints import PREFERRED, REQUIRED
 from tests.plugins.shares.go_cases import Chain, variables_of
 from tests.plugins.shares.test_kueue_manifests import kueue
 
@@ -112,7 +118,7 @@ def pods(built):
     labels[PRIORITY_CLASS] = f"p{abs(priority)}{'n' * (priority < 0)}"
     members = []
     for number, pod_set in enumerate(built.calls("PodSets")[0]):
-        asked = {REQUIRED: "RequiredTopologyRequest", PREFERRED: "PreferredTopologyRequest"}
+        asked = {REQUIRED_TOPOLOGY: "RequiredTopologyRequest", PREFERRED_TOPOLOGY: "PreferredTopologyRequest"}
         annotations = {key: text(pod_set.first(call)) for key, call in asked.items() if pod_set.calls(call)}
         requests = {text(key): value for key, value in pod_set.calls("Request")}
         spec = {"containers": [{"name": "c", "image": "c", "resources": {"limits": requests}}]}

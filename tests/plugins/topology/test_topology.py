@@ -18,9 +18,9 @@ import ksched
 from ksched.cli.app import app
 from ksched.errors import InputError
 from ksched.objects import ManifestWarning
+from ksched.objects.kueue_labels import PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY, SLICE_LAYERS, SLICE_LEVEL, SLICE_SIZE
 from ksched.objects.wellknown import GANG, GANG_MIN, HOSTNAME_LABEL
 from ksched.testing import Cluster, make_node, make_pod
-from ksched_plugins.topology.constraints import PREFERRED, REQUIRED, SLICE_LAYERS, SLICE_LEVEL, SLICE_SIZE
 from ksched_plugins.topology.domains import Assignment, Constraint, Hierarchy
 from tests.unit.experiments.small import S, columns, experiment_file, make_trace, run_one
 from tests.unit.features.autoscaling.scenarios import played
@@ -95,15 +95,15 @@ NODES = {"a1x": 6, "a1y": 6, "a2x": 4, "a2y": 3, "b1x": 5, "b1y": 2, "b1z": 1}
 @pytest.mark.parametrize(
     ("size", "asked", "mode", "expected"),
     [
-        (7, {REQUIRED: "rack"}, "BestFit", {"a2x": 4, "a2y": 3}),
-        (8, {REQUIRED: "rack"}, "BestFit", {"b1x": 5, "b1y": 2, "b1z": 1}),
-        (13, {REQUIRED: "rack"}, "BestFit", {}),
-        (13, {PREFERRED: "rack"}, "BestFit", {"a1x": 6, "a1y": 6, "a2y": 1}),
-        (13, {PREFERRED: "rack"}, "LeastFreeCapacity", {"a2x": 4, "a2y": 3, "a1x": 6}),
-        (9, {PREFERRED: "rack"}, "BestFit", {"a1x": 6, "a1y": 3}),
-        (8, {PREFERRED: "rack"}, "Balanced", {"a1x": 4, "a1y": 4}),
+        (7, {REQUIRED_TOPOLOGY: "rack"}, "BestFit", {"a2x": 4, "a2y": 3}),
+        (8, {REQUIRED_TOPOLOGY: "rack"}, "BestFit", {"b1x": 5, "b1y": 2, "b1z": 1}),
+        (13, {REQUIRED_TOPOLOGY: "rack"}, "BestFit", {}),
+        (13, {PREFERRED_TOPOLOGY: "rack"}, "BestFit", {"a1x": 6, "a1y": 6, "a2y": 1}),
+        (13, {PREFERRED_TOPOLOGY: "rack"}, "LeastFreeCapacity", {"a2x": 4, "a2y": 3, "a1x": 6}),
+        (9, {PREFERRED_TOPOLOGY: "rack"}, "BestFit", {"a1x": 6, "a1y": 3}),
+        (8, {PREFERRED_TOPOLOGY: "rack"}, "Balanced", {"a1x": 4, "a1y": 4}),
         (7, {}, "BestFit", {"b1z": 1, "b1y": 2, "a2y": 3, "a2x": 1}),
-        (8, {REQUIRED: "block", SLICE_LEVEL: "node", SLICE_SIZE: "4"}, "BestFit", {"a1x": 4, "a1y": 4}),
+        (8, {REQUIRED_TOPOLOGY: "block", SLICE_LEVEL: "node", SLICE_SIZE: "4"}, "BestFit", {"a1x": 4, "a1y": 4}),
     ],
 )
 def test_modes_and_levels(size, asked, mode, expected):
@@ -145,13 +145,13 @@ def test_a_placement_is_valid_and_as_compact_as_brute_force_finds(seed):
 @pytest.mark.parametrize(
     ("asked", "problem"),
     [
-        ({REQUIRED: "row"}, "'row' is not a topology level"),
-        ({REQUIRED: "rack", PREFERRED: "rack"}, "more than one of"),
-        ({REQUIRED: "rack", SLICE_LEVEL: "block", SLICE_SIZE: "2"}, "is above its own level"),
+        ({REQUIRED_TOPOLOGY: "row"}, "'row' is not a topology level"),
+        ({REQUIRED_TOPOLOGY: "rack", PREFERRED_TOPOLOGY: "rack"}, "more than one of"),
+        ({REQUIRED_TOPOLOGY: "rack", SLICE_LEVEL: "block", SLICE_SIZE: "2"}, "is above its own level"),
         ({SLICE_LEVEL: "rack", SLICE_SIZE: "0"}, "a positive number"),
         ({SLICE_LEVEL: "rack", SLICE_SIZE: "3"}, "not a multiple of its slice size"),
         ({SLICE_LAYERS: "[4]"}, "must be JSON"),
-        ({REQUIRED: "node"}, "could hold all its pods, even if it were empty"),
+        ({REQUIRED_TOPOLOGY: "node"}, "could hold all its pods, even if it were empty"),
     ],
 )
 def test_an_impossible_request_waits_with_its_reason(asked, problem):
@@ -304,7 +304,7 @@ def test_a_scenario_reads_a_topology_and_places_a_job_as_a_whole(tmp_path):
     topology = {"apiVersion": "kueue.x-k8s.io/v1beta2", "kind": "Topology", "metadata": {"name": "t"}}
     container = {"name": "c", "image": "c", "resources": {"requests": {"cpu": 1}}}
     template = {
-        "metadata": {"annotations": {REQUIRED: "rack", "ksched.dev/containers": "{c: {run: 1m}}"}},
+        "metadata": {"annotations": {REQUIRED_TOPOLOGY: "rack", "ksched.dev/containers": "{c: {run: 1m}}"}},
         "spec": {"containers": [container], "restartPolicy": "Never"},
     }
     job = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "j"}}

@@ -14,6 +14,7 @@ from ksched.cluster.controllers.jobs.failures import Failures, finish_time
 from ksched.objects.apis.batch import Job
 from ksched.objects.core.pod import Container, EnvVar, Pod, PodSpec
 from ksched.objects.job_failures import IGNORE, INDEX_FAILURES, failure_count, is_failed, verdict
+from ksched.objects.job_identity import completion_index
 from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.validation.jobs import valid_intervals
 from ksched.objects.wellknown import COMPLETION_INDEX
@@ -42,12 +43,6 @@ def format_indexes(indexes: Iterable[int]) -> str:
     return ",".join(parts)
 
 
-def completion_index(pod: Pod) -> int | None:
-    """Return the pod's completion index, None when it has none."""
-    text = pod.metadata.annotations.get(COMPLETION_INDEX, "")
-    return int(text) if text.isdecimal() else None
-
-
 _IGNORED_FAILURES = "batch.kubernetes.io/job-index-ignored-failure-count"
 _VARIABLE = EnvVar(
     name="JOB_COMPLETION_INDEX",
@@ -58,7 +53,7 @@ _specs: IdentityCache[PodSpec, PodSpec] = IdentityCache()
 
 def valid_indexes(job: Job, pods: Iterable[Pod]) -> set[int]:
     """Return the indexes of these pods, as far as the Job has them."""
-    indexes = (completion_index(pod) for pod in pods)
+    indexes = (completion_index(pod.metadata.annotations) for pod in pods)
     return {index for index in indexes if index is not None and index < (job.spec.completions or 0)}
 
 
@@ -85,7 +80,7 @@ def last_failures(job: Job, pods: Iterable[Pod], settled: set[int]) -> dict[int,
     """
     found: dict[int, Pod] = {}
     for pod in pods:
-        index = completion_index(pod)
+        index = completion_index(pod.metadata.annotations)
         if index is None or index >= (job.spec.completions or 0) or index in settled or not is_failed(job, pod):
             continue
         known = found.get(index)
@@ -118,7 +113,7 @@ def surplus_by_index(job: Job, active: Iterable[Pod]) -> tuple[list[Pod], list[P
     """Return the pods with an invalid or duplicate index, and one pod per index."""
     by_index: dict[int | None, list[Pod]] = {}
     for pod in active:
-        index = completion_index(pod)
+        index = completion_index(pod.metadata.annotations)
         is_valid = index is not None and index < (job.spec.completions or 0)
         by_index.setdefault(index if is_valid else None, []).append(pod)
     surplus = by_index.pop(None, [])

@@ -16,10 +16,11 @@ from ksched.cluster.controllers.common.status import without_finalizer
 from ksched.cluster.controllers.common.workqueue import checked
 from ksched.cluster.controllers.config import MAX_UNCOUNTED, TRACKING_FINALIZER
 from ksched.cluster.controllers.jobs.failures import Failures
-from ksched.cluster.controllers.jobs.indexes import completion_index, format_indexes, valid_indexes
+from ksched.cluster.controllers.jobs.indexes import format_indexes, valid_indexes
 from ksched.objects.apis.batch import Job, JobStatus, UncountedTerminatedPods
 from ksched.objects.core.pod import Pod
 from ksched.objects.job_failures import IGNORE, is_failed, is_indexed, verdict
+from ksched.objects.job_identity import completion_index
 from ksched.objects.machinery.meta import Condition, condition_of
 from ksched.objects.wellknown import SUCCEEDED
 
@@ -177,7 +178,7 @@ def _noted(sync: JobSync, status: JobStatus, pods: Sequence[Pod]) -> tuple[JobSt
     succeeded, failed = list(uncounted.succeeded), list(uncounted.failed)
     is_lost = sync.finished is not None and sync.finished.type != CRITERIA_MET
     release, is_all = [], True
-    for pod in sorted(pods, key=lambda pod: completion_index(pod) or 0) if by_index else pods:
+    for pod in sorted(pods, key=lambda pod: completion_index(pod.metadata.annotations) or 0) if by_index else pods:
         uid, has_failed = pod.metadata.uid or "", is_failed(job, pod)
         if not _can_go(sync, pod, has_failed):
             continue

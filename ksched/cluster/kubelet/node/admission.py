@@ -14,12 +14,12 @@ from ksched.common.accounting.states import REJECTIONS
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Container, PodSpec
 from ksched.objects.core.tolerations import NO_EXECUTE, find_untolerated
+from ksched.objects.host_ports import HostPort, host_ports, ports_conflict
 from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.resources import CPU, MEMORY, PODS, allocatable_amounts, is_native, lasting_containers, pod_requests
 
 _OUT_OF: Final = "OutOf"
 _CHECK_ORDER: Final = {PODS: 0, CPU: 1, MEMORY: 2, "ephemeral-storage": 3}
-_ANY_ADDRESS: Final = "0.0.0.0"
 _RULES: Final = {
     "NodeAffinity": "node(s) didn't match Pod's node affinity/selector",
     "NodePorts": "node(s) didn't have free ports for the requested pod ports",
@@ -29,7 +29,6 @@ _RULES: Final = {
 
 Refusal = tuple[str, str]
 """Reason and message."""
-Port = tuple[str, str, int]
 """Address, protocol and number of a port of the node."""
 
 
@@ -37,7 +36,7 @@ class Needs(NamedTuple):
     """The resources and host ports that a pod occupies."""
 
     requests: Mapping[str, int]
-    ports: tuple[Port, ...]
+    ports: tuple[HostPort, ...]
 
 
 class NodeAllocation:
@@ -47,7 +46,7 @@ class NodeAllocation:
         self.used: dict[str, int] = {}
         """Allocated amount by resource."""
         self._pods = 0
-        self._ports: Counter[Port] = Counter()
+        self._ports: Counter[HostPort] = Counter()
         self.update(node)
 
     def update(self, node: Node) -> None:
@@ -79,7 +78,7 @@ class NodeAllocation:
         """Return a reason to reject a pod other than a lack of resources, or None."""
         if (spec.node_selector or spec.affinity is not None) and not spec.selects(self.node):
             return _broken("NodeAffinity")
-        if needs.ports and any(_collide(port, taken) for port in needs.ports for taken in self._ports):
+        if needs.ports and any(ports_conflict(port, taken) for port in needs.ports for taken in self._ports):
             return _broken("NodePorts")
         if self._repels and not is_static and find_untolerated(self.node.spec.taints, spec.tolerations, (NO_EXECUTE,)):
             return _broken("TaintToleration")
@@ -121,10 +120,6 @@ def is_refusal(reason: str | None) -> bool:
     return reason is not None and re.match(REJECTIONS, reason) is not None
 
 
-def _collide(port: Port, other: Port) -> bool:
-    return port[1:] == other[1:] and (port[0] == other[0] or _ANY_ADDRESS in (port[0], other[0]))
-
-
 _NEEDS: IdentityCache[tuple[Container, ...], tuple[PodSpec, Needs]] = IdentityCache()
 
 
@@ -139,15 +134,6 @@ def needs_of(spec: PodSpec) -> Needs:
             and other.resources is spec.resources
         ):
             return needs
-    needs = Needs(dict(pod_requests(spec)), _host_ports(spec))
+    needs = Needs(dict(pod_requests(spec)), host_ports(lasting_containers(spec)))
     _NEEDS.put(spec.containers, (spec, needs))
     return needs
-
-
-def _host_ports(spec: PodSpec) -> tuple[Port, ...]:
-    return tuple(
-        (port.host_ip or _ANY_ADDRESS, port.protocol or "TCP", port.host_port)
-        for container in lasting_containers(spec)
-        for port in container.ports
-        if port.host_port
-    )

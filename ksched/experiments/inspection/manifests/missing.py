@@ -111,17 +111,13 @@ def find_namespace(given: Manifests, name: str) -> Namespace | None:
         return listed
     kinds: tuple[type[KubeObject], ...] = (Pod, *WORKLOADS)
     members = (obj for kind in kinds for obj in given.every(kind) if obj.namespace == name)
-    is_implied = any(_is_exported(obj) or (isinstance(obj, Pod) and obj.spec.node_name) for obj in members)
+    is_implied = any(obj.metadata.is_exported or (isinstance(obj, Pod) and obj.spec.node_name) for obj in members)
     return Namespace(metadata=ObjectMeta(name=name)) if is_implied or name in SYSTEM_NAMESPACES else None
 
 
 def _others(given: Manifests) -> Iterator[Missing]:
     """Detect a partial export: a real cluster has pods in several namespaces, including kube-system."""
-    spaces = {other.namespace for other in given.every(Pod) if _is_exported(other)}
+    spaces = {other.namespace for other in given.every(Pod) if other.metadata.is_exported}
     if len(spaces) == 1:
         why = f"only namespace {spaces.pop()} is included, but other pods also use node capacity"
         yield Missing("pods of other namespaces", why, "pods")
-
-
-def _is_exported(obj: KubeObject) -> bool:
-    return bool(obj.metadata.uid or obj.metadata.resource_version or obj.metadata.creation_timestamp)

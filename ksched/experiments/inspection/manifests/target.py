@@ -218,10 +218,7 @@ def _class(given: Manifests, claim: PersistentVolumeClaim) -> StorageClass | Non
 def wanted_pods(workload: KubeObject) -> int | None:
     """Return how many pods a workload runs at once, if its spec says so."""
     if isinstance(workload, Job):
-        parallelism = 1 if workload.spec.parallelism is None else workload.spec.parallelism
-        if workload.spec.completions is None:
-            return parallelism
-        return min(parallelism, workload.spec.completions - (workload.status.succeeded or 0))
+        return workload.wanted_pods
     if isinstance(workload, Deployment | StatefulSet | ReplicaSet | ReplicationController):
         return 1 if workload.spec.replicas is None else workload.spec.replicas
     return None
