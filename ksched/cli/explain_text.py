@@ -20,6 +20,7 @@ from ksched.common.terminal import Console, indented, plain_table
 from ksched.experiments.inspection.manifests.missing import command
 from ksched.experiments.inspection.stored_explanation import StoredExplanation
 from ksched.framework.explain.lead import lead_of
+from ksched.framework.explain.obstacles import CHOOSING_FILTERS
 from ksched.framework.status import Code
 
 if TYPE_CHECKING:
@@ -69,7 +70,8 @@ def _print_stored(console: Console, explanation: StoredExplanation, wanted: froz
         console.print(Text(note, style="dim"))
     if decision.rejections:
         _title(console, "Rejected")
-    for each in decision.rejections:
+    # A node is counted for its first rejection, so the other filters reject nodes that the pod selects and tolerates.
+    for each in sorted(decision.rejections, key=lambda rejection: rejection.plugin in CHOOSING_FILTERS):
         console.print(
             Text.assemble("  ", (each.plugin, "yellow"), f": {each.reason} ({nouns.count(each.nodes, 'node')})")
         )
@@ -128,8 +130,12 @@ def _print_rejections(console: Console, explanation: Explanation, wanted: frozen
         return
     _title(console, "Rejected")
     by_reason = rejections.groupby(["plugin", "reason", "code"])
-    groups = [(tuple(map(str, key)), list(group["node"])) for key, group in by_reason]
-    groups.sort(key=lambda group: (-len(group[1]), group[0]))
+    intended = explanation.intended
+    groups = []
+    for key, group in by_reason:
+        names = sorted(group["node"], key=lambda name: name not in intended)
+        groups.append((tuple(map(str, key)), names))
+    groups.sort(key=lambda group: (intended.isdisjoint(group[1]), -len(group[1]), group[0]))
     for (plugin, reason, code), names in groups:
         line = Text.assemble((plugin, "yellow"), f": {reason}")
         if code == Code.UNSCHEDULABLE_AND_UNRESOLVABLE.value:

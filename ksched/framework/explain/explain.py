@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
+from itertools import compress
 
 import numpy as np
 
@@ -20,7 +21,7 @@ from ksched.framework.decide.plain import NO_OPINION, PlainEvaluation, normalize
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.decisions import Decision, ScoreDetail
 from ksched.framework.explain.explanation import Explanation
-from ksched.framework.explain.obstacles import Obstacle, find_nearest, find_obstacles, find_shortage
+from ksched.framework.explain.obstacles import Obstacle, find_intended, find_nearest, find_obstacles, find_shortage
 from ksched.framework.extensions.extender_transport import ExtenderError
 from ksched.framework.extensions.extenders import EXTENDER
 from ksched.framework.framework import Framework
@@ -106,6 +107,7 @@ class Explainer:
             via_nominated,
             obstacles,
             nearest=find_obstacles(self, blocked, find_nearest(self)) if nowhere else {},
+            intended=frozenset(compress(self.names, find_intended(self))) if nowhere else frozenset(),
             shortage=find_shortage(self) if nowhere else None,
             planned_by=self.framework.plan.plugin.name if self.framework.plan is not None else "",
         )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -96,6 +96,8 @@ class Explanation:
 
     in_run: str = ""
     """The run's decision, if it differs from that for the pod alone, as in a gang."""
+    intended: frozenset[str] = frozenset()
+    """The nodes that the pod selects and tolerates, if it fits nowhere."""
 
     @property
     def answer(self) -> str:
@@ -223,8 +225,12 @@ def _cause(explanation: Explanation) -> str:
     everywhere = distinct(name for name, statuses in explanation.statuses.items() if None not in statuses)
     if explanation.shortage is not None:
         others = [name for name in everywhere if name != "NodeResourcesFit"]
-        too = f"; every node fails {' and '.join(others)} too" if others else ""
-        return _short_of(explanation, explanation.shortage) + too
+        shortage = _short_of(explanation, explanation.shortage)
+        if others:
+            return f"{shortage}; every node fails {' and '.join(others)} too"
+        if shared := _failed_by_intended(explanation):
+            return f"{shortage}; every eligible node fails {' and '.join(shared)} too"
+        return shortage + _beyond_shortage(explanation, explanation.shortage)
     if everywhere and total > 1:
         node, obstacles = next(iter(explanation.nearest.items()))
         remedy = next((o.remedies[0] for o in obstacles if o.plugin == everywhere[0]), "")
@@ -233,36 +239,51 @@ def _cause(explanation: Explanation) -> str:
     return _elsewhere(explanation, start, ": ") or explanation.decision.message()
 
 
+def _failed_by_intended(explanation: Explanation) -> list[str]:
+    """List the filters, besides that of resources, which reject every node that the pod selects and tolerates."""
+    rows = [row for row, name in enumerate(explanation.nodes) if name in explanation.intended]
+    if not rows:
+        return []
+    failed = (name for name, statuses in explanation.statuses.items() if all(statuses[row] is not None for row in rows))
+    return [name for name in distinct(failed) if name != "NodeResourcesFit"]
+
+
+def _beyond_shortage(explanation: Explanation, short: Shortage) -> str:
+    """Describe an obstacle on a node that the shortage does not cover."""
+    # If the pod selects its nodes by name, the others need no explanation.
+    if short.nodes == len(explanation.nodes) or not explanation.considered.all():
+        return ""
+    covered = explanation.intended if short.nodes == len(explanation.intended) else {short.node}
+    return _elsewhere(explanation, "; elsewhere, as on", without=covered)
+
+
 def _short_of(explanation: Explanation, short: Shortage) -> str:
-    """Describe the insufficient resource, and the obstacles on nodes that have enough of it."""
+    """Describe the insufficient resource."""
     total, resource = len(explanation.nodes), short.resource
     wanted, free = _amount(resource, short.wanted), _amount(resource, short.free)
-    # If the pod selects its nodes by name, the others need no explanation.
-    others = short.nodes < total and bool(explanation.considered.all())
-    detail = _elsewhere(explanation, "; elsewhere, as on", without=short.node) if others else ""
     if short.nodes == 1 < total:
         has = f"{free} {resource} free and the pod requests {wanted}"
         has = "no free pod slot" if resource == PODS else has
-        return f"{short.node}, the only eligible node, has {has}{detail}"
+        return f"{short.node}, the only eligible node, has {has}"
     none = "no node" if short.nodes == total else f"none of the {short.nodes} eligible nodes"
     if resource == PODS:
-        return f"{none} has a free pod slot: {short.node} allows {short.largest}{detail}"
+        return f"{none} has a free pod slot: {short.node} allows {short.largest}"
     if not short.largest:
         instead = f", but there is {first(list(short.instead))}" if short.instead else ""
-        return f"{none} offers {resource}{instead}{detail}"
+        return f"{none} offers {resource}{instead}"
     if short.wanted > short.largest:
-        return f"{none} has {wanted} {resource}: the largest has {_amount(resource, short.largest)}{detail}"
-    return f"{none} has {wanted} {resource} free; the nearest is {short.node} with {free}{detail}"
+        return f"{none} has {wanted} {resource}: the largest has {_amount(resource, short.largest)}"
+    return f"{none} has {wanted} {resource} free; the nearest is {short.node} with {free}"
 
 
 def _amount(resource: str, value: int) -> str:
     return str(value // 1000) if resource == CPU and value % 1000 == 0 else shown(resource, value)
 
 
-def _elsewhere(explanation: Explanation, start: str, then: str = ", ", without: str | None = None) -> str:
+def _elsewhere(explanation: Explanation, start: str, then: str = ", ", without: Container[str] = ()) -> str:
     """Return the first obstacle on the nearest node."""
     for node, obstacles in explanation.nearest.items():
-        if obstacles and node != without:
+        if obstacles and node not in without:
             apart = distinct(obstacle.plugin for obstacle in obstacles)
             more = sum(len(obstacle.remedies) for obstacle in obstacles if obstacle.plugin in apart) - 1
             return f"{start} {node}{then}{obstacles[0].remedies[0]}" + (f" (and {more} more)" if more else "")

@@ -14,7 +14,7 @@ from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.status import Code, Status
 from ksched.objects import PODS
 from ksched.tables import NodeView
-from ksched.tables.arrays import FloatArray, IntArray
+from ksched.tables.arrays import BoolArray, FloatArray, IntArray
 
 if TYPE_CHECKING:
     from ksched.framework.explain.explain import Explainer
@@ -24,6 +24,13 @@ _NEAREST = 3
 _FIT = "NodeResourcesFit"
 _SAME = {"NodeUnschedulable": "TaintToleration", "VolumeZone": "VolumeBinding"}
 """Filters that often reject a node for the same reason as another one."""
+_SELECTING = ("NodeName", "NodeAffinity")
+_TOLERATING = ("NodeUnschedulable", "TaintToleration")
+CHOOSING_FILTERS = (*_SELECTING, *_TOLERATING)
+"""The filters that apply a pod's own choice of nodes, and the taints that reserve nodes for other pods."""
+
+_Rejections = tuple[tuple[str, tuple[str, ...], bool], ...]
+"""For each filter that rejects a node: its name, its reasons, and whether preemption could help."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,12 +72,40 @@ def only_on(names: Iterable[str] | None) -> str:
     return f"the pod may only run on {first(sorted(names or ())) or 'no node at all'}"
 
 
-def find_nearest(explainer: Explainer) -> tuple[str, ...]:
-    """Return the nodes with the fewest obstacles, one per distinct set of obstacles.
+def find_intended(explainer: Explainer) -> BoolArray:
+    """Return the nodes that the pod selects and tolerates, bool[n]."""
+    return _selected(explainer) & _passing(explainer, _TOLERATING)
 
-    On a tie, nodes without the labels or resource types that the pod requires come last.
+
+def _selected(explainer: Explainer) -> BoolArray:
+    """Return the nodes that the pod selects, bool[n]. A request for a resource that only some offer selects those."""
+    selected = explainer.considered & _passing(explainer, _SELECTING)
+    nodes = NodeView(explainer.table)
+    for resource, wanted in explainer.pod.requests.items():
+        offering = selected & (nodes.allocatable(resource) > 0)
+        if wanted and offering.any():
+            selected = offering
+    return selected
+
+
+def _passing(explainer: Explainer, filters: Iterable[str]) -> BoolArray:
+    """Return the nodes that none of some filters rejects, bool[n]."""
+    passing = np.ones(explainer.table.n, dtype=np.bool_)
+    for name in filters:
+        if name in explainer.statuses:
+            passing &= np.array([status is None for status in explainer.statuses[name]], dtype=np.bool_)
+    return passing
+
+
+def find_nearest(explainer: Explainer) -> tuple[str, ...]:
+    """Return the nodes on which the pod comes closest to fitting, one per distinct set of obstacles.
+
+    The nodes that it selects and tolerates come first, and then those that it only selects. Within each group, fewer
+    obstacles are nearer. On a tie, nodes without the labels or resource types that the pod requires come last.
     """
-    kinds: dict[tuple[tuple[str, tuple[str, ...], bool], ...], list[int]] = {}
+    intended = find_intended(explainer)
+    selected = _selected(explainer)
+    kinds: dict[_Rejections, list[int]] = {}
     asked = list(explainer.statuses.items())
     nodes = NodeView(explainer.table)
     too_small = np.zeros(len(nodes), dtype=np.bool_)
@@ -81,26 +116,31 @@ def find_nearest(explainer: Explainer) -> tuple[str, ...]:
         kind = tuple((n, s.reasons, s.code is Code.UNSCHEDULABLE) for n, s in results if s is not None)
         kinds.setdefault(kind, []).append(row)
 
-    def far(kind: tuple[tuple[str, tuple[str, ...], bool], ...]) -> tuple[int, bool, bool, int]:
-        other = bool(too_small[kinds[kind]].all()) or any(name == "NodeAffinity" for name, _, _ in kind)
+    def far(kind: _Rejections) -> tuple[int, ...]:
+        rows = kinds[kind]
+        other = bool(too_small[rows].all()) or any(name == "NodeAffinity" for name, _, _ in kind)
         lasting = not all(resolvable for _, _, resolvable in kind)
-        return len(distinct(name for name, _, _ in kind)), other, lasting, -len(kinds[kind])
+        obstacles = len(distinct(name for name, _, _ in kind))
+        return not intended[rows].any(), not selected[rows].any(), obstacles, other, lasting, -len(rows)
 
     chosen = (kinds[kind] for kind in sorted(kinds, key=far)[:_NEAREST])
     return tuple(explainer.names[rows[int(_missing(explainer, rows).argmin())]] for rows in chosen)
 
 
 def find_shortage(explainer: Explainer) -> Shortage | None:
-    """Return the scarcest resource that is insufficient on all nodes, or all otherwise feasible ones, or None."""
+    """Return the scarcest resource that is insufficient on all intended nodes, or on all otherwise feasible ones."""
     if _FIT not in explainer.statuses:
         return None
-    rows = np.flatnonzero(explainer.considered)
+    candidates = find_intended(explainer)
+    if not candidates.any():
+        selected = _selected(explainer)
+        if selected.any() and (selected != explainer.considered).any():
+            return None  # the cause is a taint on the nodes that the pod selects
+        candidates = explainer.considered
+    rows = np.flatnonzero(candidates)
     if not _short(explainer, rows):
-        others = np.zeros(explainer.table.n, dtype=np.bool_)
-        for name, statuses in explainer.statuses.items():
-            if name != _FIT:
-                others |= np.array([status is not None for status in statuses], dtype=np.bool_)
-        rows = np.flatnonzero(explainer.considered & ~others)
+        other_filters = [name for name in explainer.statuses if name != _FIT]
+        rows = np.flatnonzero(candidates & _passing(explainer, other_filters))
         if len(_short(explainer, rows)) != 1:
             return None
     missing = _short(explainer, rows)

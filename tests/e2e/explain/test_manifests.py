@@ -75,7 +75,7 @@ def test_the_chosen_node_and_the_rejected_one_are_shown_with_all_scores(cli: Cli
 def test_a_pod_that_fits_nowhere_gets_every_reason_and_upstreams_message(cli: Cli) -> None:
     said = explain(cli, name="big")
     assert said.code == 0
-    assert "3 nodes: node-a, node-b, node-c" in said.out
+    assert "3 nodes: node-a, node-c, node-b" in said.out  # the pod does not tolerate node-b
     assert "no node: 0/3 nodes are available: 1 node(s) had untolerated taint" in said.out
 
 
