@@ -25,7 +25,7 @@ from ksched.features.usage.report import risks_by_service
 from ksched.objects.resources import CPU, MEMORY, shown
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.guardrails import summary_rows
-from ksched.report.answer.record import Difference, MetricColumn, Patches
+from ksched.report.answer.record import Difference, MetricColumn, Patches, PatchNote
 from ksched.report.data.occupancy import mean_capacity, measured_us
 from ksched.report.data.results import Run, RunTables
 from ksched.report.data.services import measured_days
@@ -45,7 +45,7 @@ _UNSAFE_KINDS = ("below-peak", "below-median", "harmed")
 """The objections that show new requests to be unsafe. The table, which people copy from, then keeps today's."""
 _NAMED_KINDS = (
     "outdated",
-    *("downtime", "most-replicas", "oom-killed", "capped", "reverted"),
+    *("downtime", "most-replicas", "oom-killed", "capped", "loses-guaranteed", "reverted"),
     *("rising", "young", "slow-start", "above-limit", "above-quota", "init-container", "only-replica"),
 )
 """The objections that the answer names although the patch is offered, the most important first."""
@@ -244,6 +244,18 @@ def _objections(reviewed: Review) -> Iterator[str]:
         yield f"{first}: {texts[first]}{likewise}."
 
 
+def patch_notes(offered: Sequence[Advice]) -> Iterator[PatchNote]:
+    """Collect the notes on the offered patches by kind, the most important first."""
+    for kind in _NAMED_KINDS:
+        texts: dict[str, str] = {}
+        for advice in offered:
+            for objection in advice.objections:
+                if objection.kind == kind and objection.effect == Effect.NOTE:
+                    texts.setdefault(advice.service, objection.text)
+        if texts:
+            yield PatchNote(kind, texts)
+
+
 def patches(comparison: Comparison, result: Difference) -> Patches | None:
     """Return what the patches of a policy give, and what an operator has to know of them."""
     reviewed = _review(comparison, result.policy, result.workload)
@@ -254,11 +266,6 @@ def patches(comparison: Comparison, result: Difference) -> Patches | None:
         is_lasting = advice.containers[0]["kind"] != "Job" and advice.containers[0]["current_replicas"]
         if is_lasting and (reason := _why_held_back(advice)):
             held_back[advice.service] = reason
-    notes: dict[str, str] = {}
-    for kind in _NAMED_KINDS:
-        for advice in reviewed.offered:
-            for text in (one.text for one in advice.objections if one.kind == kind and one.effect == Effect.NOTE):
-                notes.setdefault(advice.service, text)
     values = _mean_values(comparison, summary_rows(comparison, result.column), reviewed.replays)
     return Patches(
         _folder(comparison, result.policy, result.workload),
@@ -266,7 +273,7 @@ def patches(comparison: Comparison, result: Difference) -> Patches | None:
         values.get(result.column, math.nan),
         reviewed.refusal,
         held_back,
-        notes,
+        tuple(patch_notes(reviewed.offered)),
         tuple(_unchecked(reviewed)),
         _mean_values(comparison, [result.column], reviewed.today).get(result.column, math.nan),
         tuple(values.items()),

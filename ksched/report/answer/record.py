@@ -205,6 +205,13 @@ class Difference:
         return (self.value > self.other_value) == (self.metric.better == "lower")
 
 
+class PatchNote(NamedTuple):
+    """One kind of thing to know before patches are applied. ``texts`` words it for each service that it concerns."""
+
+    kind: str
+    texts: Mapping[str, str]
+
+
 class Patches(NamedTuple):
     """The patches that give a real cluster the requests of a policy.
 
@@ -214,7 +221,7 @@ class Patches(NamedTuple):
         value: The answer's metric in their replay under the baseline's scheduler; NaN if none is offered.
         refusal: Why none is offered, if they failed a test or had none.
         held_back: The reason for each service that has no offered patch, the largest saving first.
-        notes: What to know before a service's patch is applied, the most important first.
+        notes: What to know before the patches are applied, the most important first.
         unchecked: What the trace could not show.
         today: The metric with today's requests, if patched workloads had others in the baseline's replay; else NaN.
         rows: Each metric of the summary table, with its value in their replay.
@@ -225,7 +232,7 @@ class Patches(NamedTuple):
     value: float
     refusal: str
     held_back: Mapping[str, str]
-    notes: Mapping[str, str]
+    notes: tuple[PatchNote, ...]
     unchecked: tuple[str, ...]
     today: float
     rows: tuple[tuple[MetricColumn, float], ...] = ()

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 from ksched.common.nouns import count
 from ksched.report.analysis.risks import Harm, risk_metrics
-from ksched.report.answer.record import Difference, Finding, Patches
+from ksched.report.answer.record import Difference, Finding, Patches, PatchNote
 from ksched.report.page.numbers import FEW, listed, pair_scale
 
 _HOURS_A_MONTH = 730
@@ -119,10 +119,26 @@ def next_steps(finding: Finding, directory: str = "") -> Iterator[str]:
         yield WithPath(f"New requests: {folder}/requests.csv")
     if patches.held_back:
         yield f"Held back: {_first_with_reason(patches.held_back)}."
-    if patches.notes:
-        yield f"Check: {_first_with_reason(patches.notes)}."
+    yield from note_lines(patches.notes, patches.offered)
     if patches.unchecked:
         yield f"Not checked: {', '.join(patches.unchecked)}."
+
+
+def note_lines(notes: Iterable[PatchNote], offered: int) -> Iterator[str]:
+    """State each kind of note once: first those about some services, then those about all ``offered`` patches."""
+    of_some = []
+    of_all = []
+    for note in notes:
+        # One kind may have several wordings, as for Helm and Argo CD, and none of them holds for every patch.
+        wordings = set(note.texts.values())
+        if offered > 1 and len(note.texts) == offered and len(wordings) == 1:
+            of_all.append(wordings.pop())
+        else:
+            of_some.append(_first_with_reason(note.texts))
+    if of_some:
+        yield f"Check: {'; '.join(of_some)}."
+    if of_all:
+        yield f"For every patch: {'; '.join(of_all)}."
 
 
 def _first_with_reason(reasons: Mapping[str, str]) -> str:
