@@ -47,7 +47,10 @@ def check(
     data: DataFolder = None,
     price: Prices = None,
 ) -> None:
-    """Test a plugin against the plugin contract; list violations and exit with code 2 if there are any."""
+    """Test a plugin against the plugin contract; list violations and exit with code 2 if there are any.
+
+    A run-time model or a power model is loaded as for a run, and the signatures of its methods are checked.
+    """
     from ksched.framework.configure import registry
     from ksched.framework.plugin_record import read_plugin
     from ksched.runs.policies.names import expand_strategy
@@ -55,6 +58,14 @@ def check(
 
     reference = plugin
     arguments = parse_arguments(args)
+    classes = _classes_of(plugin)
+    has_plugin = any(map(registry.points_of, classes.values()))
+    # The arguments belong to the plugin, if there is one.
+    has_model = _check_models(classes, None if has_plugin else arguments)
+    if has_model and not has_plugin:
+        if trace is not None:
+            raise InputError("only a plugin is tried on a workload", where="--trace", hint="leave it out for a model")
+        return
     if plugin in registry.SCORING_STRATEGIES:
         expanded = expand_strategy({"plugins": [plugin], "args": {plugin: arguments}}, None, "--args")
         plugin, arguments = registry.FIT, expanded["args"][registry.FIT]
@@ -81,6 +92,31 @@ def check(
         typer.echo(f"speed: {note}")
     if trace is not None:
         print_trial(spec, found.name, trace)
+
+
+def _classes_of(reference: str) -> dict[str, type]:
+    """Return the classes that a file, ``file.py:Class`` or ``module:Class`` names, by their references."""
+    from ksched.framework.configure import registry
+
+    if reference.endswith(".py"):
+        return {f"{reference}:{cls.__name__}": cls for cls in registry.classes_in(reference, Path.cwd())}
+    if ":" in reference:
+        return {reference: registry.load_class(reference, base=Path.cwd())}
+    return {}
+
+
+def _check_models(classes: dict[str, type], arguments: dict[str, Any] | None) -> bool:
+    """Check the models among some classes, and return whether there is one. ``arguments`` create an only model."""
+    from ksched.framework.configure.model_kinds import model_kind
+    from ksched.framework.configure.own_models import OwnModel
+
+    kinds = {reference: kind for reference, cls in classes.items() if (kind := model_kind(cls))}
+    for reference, kind in kinds.items():
+        kind.check(classes[reference], reference, None)
+        if arguments is not None and len(kinds) == 1:
+            OwnModel(reference, arguments, kind, "--args")
+        typer.echo(f"{classes[reference].__name__} has the methods of a {kind.noun}: {kind.usage(reference)}")
+    return bool(kinds)
 
 
 def _installed() -> list[dict[str, Any]]:

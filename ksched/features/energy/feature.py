@@ -16,6 +16,7 @@ from ksched.cluster.priorities import OBSERVE
 from ksched.common.signals import CARBON, PRICE, signals_of
 from ksched.features.energy.placements import PODS_SCHEMA, DeviceLog, Placements
 from ksched.features.energy.steps import NodeHistory, RunHistory, check_model, watts_table
+from ksched.framework.configure.model_kinds import POWER_MODEL
 from ksched.framework.configure.own_models import OwnModel, model_hash
 from ksched.objects import Node
 from ksched.objects.node_power import annotated_pue, annotated_watts
@@ -86,7 +87,7 @@ class EnergyFeature(RecordingFeature):
         options = self.setup.energy
         own = None
         if options.model is not None:
-            own = OwnModel(options.model, options.args, {"watts": "nodes"}, MODEL_KEY)
+            own = OwnModel(options.model, options.args, POWER_MODEL, MODEL_KEY)
         return PowerModel(options, own, _device_selection(self.setup))
 
     def source_hashes(self) -> dict[str, str]:

@@ -14,8 +14,6 @@ import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
 from ksched.cluster.kubelet.execution.run_time_model import (
-    HOOKS,
-    QUESTIONS,
     Machine,
     RunningPod,
     RunTimeModel,
@@ -42,6 +40,7 @@ from ksched.features.run_time.models import (
 from ksched.features.run_time.node_speeds import TraceSpeeds
 from ksched.features.run_time.options import RunTimeOptions
 from ksched.features.run_time.repeated_speeds import RepeatedSpeeds, repeats_node_table
+from ksched.framework.configure.model_kinds import RUN_TIME_MODEL
 from ksched.framework.configure.own_models import OwnModel, model_hash
 from ksched.framework.configure.private_copy import own_copy
 from ksched.framework.diagnostics.requirements import check_node_label
@@ -296,7 +295,7 @@ def _models(options: RunTimeOptions, where: str) -> list[Any]:
 
 def _own(options: RunTimeOptions, where: str) -> OwnModel:
     assert options.model is not None
-    return OwnModel(options.model, options.args, QUESTIONS, where, HOOKS)
+    return OwnModel(options.model, options.args, RUN_TIME_MODEL, where)
 
 
 _KINDS = {

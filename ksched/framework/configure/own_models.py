@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
 from ksched.errors import InputError, KschedError
+from ksched.framework.configure.model_kinds import ModelKind
 from ksched.framework.configure.registry import load_class, source_hash
 from ksched.tables.unknown_names import ReadingForTheModel
 
@@ -17,29 +18,19 @@ class OwnModel:
     Args:
         reference: ``path/to/file.py:Class`` or ``module:Class``.
         args: The arguments of the class.
-        methods: The parameters of each method that it may have. It needs at least one.
+        kind: The methods that it may have.
         where: Its key, for errors.
-        optional: The names of further methods.
 
     Attributes:
         instance: The user's object.
 
     Raises:
-        InputError: The class cannot be loaded or created, or has none of the methods.
+        InputError: The class cannot be loaded or created, or its methods are not those of its kind.
     """
 
-    def __init__(
-        self,
-        reference: str,
-        args: Mapping[str, Any],
-        methods: Mapping[str, str],
-        where: str,
-        optional: Sequence[str] = (),
-    ) -> None:
+    def __init__(self, reference: str, args: Mapping[str, Any], kind: ModelKind, where: str) -> None:
         cls = _model_class(reference, where)
-        if not any(callable(getattr(cls, name, None)) for name in methods):
-            forms = " or ".join(f"def {name}(self, {parameters})" for name, parameters in methods.items())
-            raise InputError(f"{reference} has no method {next(iter(methods))}", where=where, hint=f"write {forms}")
+        kind.check(cls, reference, where)
         try:
             instance = cls(**args)
         except KschedError:
@@ -48,7 +39,7 @@ class OwnModel:
             raise InputError(f"{reference}: making it raised {type(error).__name__}: {error}", where=where) from error
         self.instance = instance
         self.class_name = cls.__name__
-        for name in (*methods, *optional):
+        for name in kind.methods:
             if callable(method := getattr(instance, name, None)):
                 setattr(self, name, partial(_call_for_the_model, method))
 

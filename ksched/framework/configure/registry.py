@@ -16,6 +16,7 @@ from ksched.common.documents import Document, validated
 from ksched.common.entry_points import entry_points, is_shipped_module
 from ksched.common.nouns import did_you_mean
 from ksched.errors import InputError, KschedError, PluginError
+from ksched.framework.configure.model_kinds import model_kind
 from ksched.framework.configure.other_tools import CHART_PLUGINS, foreign_plugin
 from ksched.framework.configure.plugin_modules import import_module, load_file, plugin_module
 from ksched.framework.configure.plugin_sources import Read, read_source, shipped_digest, source_digest
@@ -231,18 +232,32 @@ def find(
     return PluginClass(_checked_name(cls, reference, where, family), cls, reference, family is STRATEGIES)
 
 
-def plugins_in(reference: str, base: Path | None = None, where: str | None = None) -> list[str]:
-    """Expand a Python file to the plugins that it defines, without their base classes. Keep any other reference."""
-    if not reference.endswith(".py"):
-        return [reference]
-    module = load_file(reference, base, where)
-    classes = [
+def classes_in(file: str, base: Path | None = None, where: str | None = None) -> list[type]:
+    """List the classes that a Python file defines."""
+    module = load_file(file, base, where)
+    return [
         cls
         for name, cls in vars(module).items()
         if isinstance(cls, type) and cls.__module__ == module.__name__ and cls.__name__ == name
     ]
+
+
+def refuse_model(cls: type, reference: str, where: str | None = None) -> None:
+    """Raise InputError if a class that was given as a plugin is a model."""
+    kind = model_kind(cls)
+    if kind is not None:
+        raise InputError(f"{reference} is a {kind.noun}, not a plugin", where=where, hint=kind.usage(reference))
+
+
+def plugins_in(reference: str, base: Path | None = None, where: str | None = None) -> list[str]:
+    """Expand a Python file to the plugins that it defines, without their base classes. Keep any other reference."""
+    if not reference.endswith(".py"):
+        return [reference]
+    classes = classes_in(reference, base, where)
     plugins = [cls for cls in classes if points_of(cls)]
     if not plugins:
+        for cls in classes:
+            refuse_model(cls, f"{reference}:{cls.__name__}", where)
         hint = "a plugin is a class with a name and a method such as score(self, cycle, pod, nodes)"
         hint = next(filter(None, map(meant_methods, classes)), hint)
         raise InputError("the source defines no plugin", where=reference, hint=hint)
@@ -297,6 +312,7 @@ def _checked_name(cls: type, reference: str, where: str | None, family: Family) 
     name = getattr(cls, "name", None)
     if hasattr(cls, "__snapshot__"):
         reference = cls.__name__
+    refuse_model(cls, reference, where)
     if not isinstance(name, str) or not name:
         raise InputError(
             f"plugin class {reference} has no name",

@@ -22,7 +22,7 @@ from typing import Any, NoReturn, TextIO
 
 from ksched.errors import InputError, KschedError
 from ksched.framework.configure.private_copy import PrivateCopy
-from ksched.framework.configure.registry import PluginClass, find
+from ksched.framework.configure.registry import PluginClass, find, refuse_model
 from ksched.framework.diagnostics.mistakes import (
     check_methods,
     definition,
@@ -185,6 +185,7 @@ def plugin_checks(plugin: type | str, args: Mapping[str, Any] | None = None) -> 
 
 
 def _name(plugin: type) -> str:
+    refuse_model(plugin, plugin.__qualname__)
     name = getattr(plugin, "name", None)
     if not isinstance(name, str) or not name:
         raise PluginContractError(f"plugin class {plugin.__qualname__} has no name", hint='write name = "MyPolicy"')

@@ -7,6 +7,7 @@ from typing import Any, Protocol, TypeVar
 
 from ksched.cluster.kubelet.runtime.cri import RuntimeContainer
 from ksched.errors import InputError, KschedError
+from ksched.framework.configure.model_kinds import RUN_TIME_MODEL
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
 from ksched.objects.gpu import node_devices
@@ -158,14 +159,9 @@ class RunTimeModel(Protocol):
         """
 
 
-QUESTIONS = {"speed": "pod, node, neighbours", "job_speed": "pods, nodes", "added_seconds": "pod, node"}
-"""The parameters of each question."""
-HOOKS = ("pod_started", "pod_ended")
-
-
 def has_hooks(model: object) -> bool:
     """Return whether a model has a state that follows the run."""
-    return any(hasattr(model, hook) for hook in HOOKS)
+    return any(hasattr(model, hook) for hook in RUN_TIME_MODEL.hooks)
 
 
 def checked_speed(model: object, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:
@@ -218,7 +214,7 @@ def _call(model: object, method: str, convert: Callable[[Any], T], *args: Any) -
             raise InputError(
                 f"{name} gave {value!r} {context}", where="run_time", hint=f"expected {expected}"
             ) from None
-        hint = _ASKED_EARLY if has_hooks(model) and method in QUESTIONS else None
+        hint = _ASKED_EARLY if has_hooks(model) and method in RUN_TIME_MODEL.questions else None
         text = f"{name} raised {type(error).__name__}: {error}, {context}"
         raise InputError(text, where="run_time", hint=hint) from error
 
