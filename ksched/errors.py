@@ -11,6 +11,7 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 from types import TracebackType
+from typing import NamedTuple
 
 NO_DEBUGGER = "a worker process has no terminal for a debugger; use -j 1, or ksched.evaluate(..., jobs=1)"
 
@@ -40,8 +41,45 @@ class InputError(KschedError):
         return (_rebuild, (type(self), self.message, self.where, self.hint))
 
 
+class MissingRead(NamedTuple):
+    """An input that a plugin read and did not get. ``advice`` says so, with the place of the read and the remedy."""
+
+    kind: str
+    name: str
+    advice: str
+
+
 class PluginError(InputError):
     """A plugin broke the contract: it raised, or returned a wrong shape, NaN or an out-of-range score."""
+
+    missing_inputs: tuple[MissingRead, ...] = ()
+    """What plugins had read before the error, although the input lacks it."""
+    is_hint_a_guess = False
+    """Whether the hint infers a cause from a value alone, so that a missing input replaces it."""
+
+    @classmethod
+    def for_missing(cls, kind: str, name: str, message: str, remedy: str) -> PluginError:
+        """Return the error for an input that cannot even be read when it is missing."""
+        error = cls(message, hint=remedy)
+        error.missing_inputs = (MissingRead(kind, name, f"{message}: {remedy}"),)
+        return error
+
+    def blame(self, missing: Iterable[MissingRead]) -> None:
+        """Record the missing inputs that may have caused the error, and begin the hint with them."""
+        if self.missing_inputs:  # the cause is already known
+            return
+        self.missing_inputs = tuple(missing)
+        if not self.missing_inputs:
+            return
+        lines = [read.advice for read in self.missing_inputs]
+        # A missing resource reads as 0, so there a division is more than a guess.
+        is_explained = any(read.kind != "resource" for read in self.missing_inputs)
+        if self.hint and not (self.is_hint_a_guess and is_explained):
+            lines.append(self.hint)
+        self.hint = "\n  ".join(lines)
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return (*super().__reduce__(), {"missing_inputs": self.missing_inputs})
 
 
 class NoReplay(InputError):

@@ -59,6 +59,7 @@ def serve(
     from ksched.serve.backend import Backend
     from ksched.serve.handlers.router import RequestHandler
     from ksched.serve.start import api_server_alone, from_trace, load_snapshot, new_cluster
+    from ksched.tables.remedies import SERVE
 
     if controllers not in ("all", "none"):
         raise InputError(f"{controllers!r} is neither all nor none", where="--controllers")
@@ -87,7 +88,7 @@ def serve(
         if trace is not None:
             stack.enter_context(simulation.resumed())
         if controllers == "all":
-            stack.enter_context(warning_after_decisions(cluster.scheduler, warn))
+            stack.enter_context(warning_after_decisions(cluster.scheduler, warn, SERVE))
         app = application(RequestHandler(Backend(cluster, pace), usage=controllers == "all"), pace, token)
         uvicorn.Server(server_config(app, certificate, Path(folder))).run(sockets=[listening])
 

@@ -11,16 +11,18 @@ from ksched.framework import Decision
 from ksched.framework.diagnostics.plugin_watch import unknown_names_of
 from ksched.objects import Pod
 from ksched.tables.known_names import KnownNames
+from ksched.tables.remedies import Remedies
 from ksched.tables.unknown_names import UnknownNames
 
 
-def warning_after_decisions(scheduler: Scheduler, warn: Callable[[str], object]) -> UnknownNames:
+def warning_after_decisions(scheduler: Scheduler, warn: Callable[[str], object], remedies: Remedies) -> UnknownNames:
     """Return the context to run a scheduler in. It warns of each name that the cluster lacks at its first read."""
     pods = cast("Informer[Pod]", scheduler.pods)
-    unknown = unknown_names_of(framework.profile for framework in scheduler.frameworks.values())
+    profiles = [framework.profile for framework in scheduler.frameworks.values()]
+    unknown = unknown_names_of(profiles, lambda: KnownNames(scheduler.cache.table, pods.list()), remedies)
 
     def report(decision: Decision) -> None:
-        for warning in unknown.warnings(lambda: KnownNames(scheduler.cache.table, pods.list())):
+        for warning in unknown.warnings():
             warn(warning.text)
 
     scheduler.on_decision.append(report)

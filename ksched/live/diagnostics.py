@@ -9,6 +9,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from ksched.errors import KschedError
+from ksched.tables.unknown_names import blame_missing_inputs
 
 _REPEAT_AFTER_S = 600
 _MAX_REMEMBERED = 1000
@@ -40,6 +41,7 @@ class RepeatFilter:
 
 def describe(error: BaseException) -> str:
     """Format an exception as one line that fits in a pod's condition."""
+    blame_missing_inputs(error)
     text = str(error) if isinstance(error, KschedError) else f"{type(error).__name__}: {error}"
     return "; ".join(line.strip() for line in without_credentials(text).splitlines())[:_MAX_LENGTH]
 

@@ -51,6 +51,7 @@ from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.tables import PodView
 from ksched.tables.arrays import AnyArray, Int64Array, IntArray
 from ksched.tables.known_names import KnownNames
+from ksched.tables.remedies import LIVE
 from ksched.tables.unknown_names import UnknownNames
 
 MAX_PRIORITY = 10
@@ -310,18 +311,24 @@ class Extender:
         index = framework.table.index
         rows = np.array(sorted(index[name] for name in args.names if name in index), dtype=np.intp)
         view = PodView(pod)
+        self._latest = (framework, pod)
         if self._unknown is None:
-            self._unknown = unknown_names_of([framework.profile])
+            self._unknown = unknown_names_of([framework.profile], self._known_names, LIVE)
         choices = None if self._cluster is None else self._cluster.choices
         with self._unknown:
             cycle = framework.new_cycle(view) if choices is None else choices.new_cycle(view)
             if choices is not None and not choices.is_pending(view):
                 choices = None
             answer = evaluate(_Call(framework, framework.evaluation(view, cycle), args.names, rows, choices))
-        running = (placed.pod.pod for _, placed in framework.table.pods())
-        for warning in self._unknown.warnings(lambda: KnownNames(framework.table, [pod, *running])):
+        for warning in self._unknown.warnings():
             self._warn(warning.text)
         return answer
+
+    def _known_names(self) -> KnownNames:
+        """Collect the names in the latest request, and those of the running pods."""
+        framework, pod = self._latest
+        running = (placed.pod.pod for _, placed in framework.table.pods())
+        return KnownNames(framework.table, [pod, *running])
 
     def _rejected(self, call: _Call) -> dict[str, Status]:
         """Return the rejection reasons by node name."""

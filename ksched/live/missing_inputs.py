@@ -15,6 +15,7 @@ from ksched.tables import NodeTable, PodView
 from ksched.tables.arrays import FloatArray, IntArray
 from ksched.tables.factories import make_node, make_pod, make_table
 from ksched.tables.network import Network, showing_network, shown_network
+from ksched.tables.remedies import LIVE
 from ksched.tables.signals import Signals, showing_signals
 from ksched.tables.usage_history import showing
 
@@ -26,10 +27,9 @@ class _Refusing:
 
     refusal: PluginError | None = None
 
-    def _refuse(self, what: str, option: str) -> NoReturn:
-        self.refusal = PluginError(
-            f"the policy reads {what}, which a cluster's API does not have", hint=f"add {option}"
-        )
+    def _refuse(self, what: str, remedy: str) -> NoReturn:
+        problem = f"the policy reads {what}, which a cluster's API does not have"
+        self.refusal = PluginError.for_missing("source", what, problem, remedy)
         raise self.refusal
 
 
@@ -37,7 +37,7 @@ class RefusingHistory(_Refusing):
     """The usage history of a cluster without Prometheus."""
 
     def of_pod(self, *arguments: Any, **keywords: Any) -> NoReturn:
-        self._refuse("the usage history", "--prometheus URL")
+        self._refuse("the usage history", "add --prometheus URL")
 
     of_nodes = samples = of_pod
 
@@ -49,13 +49,13 @@ class RefusingNetwork(_Refusing, Network):
         self._round_trips = round_trips
 
     def links(self, *arguments: Any, **keywords: Any) -> NoReturn:
-        self._refuse("calls", "--calls FILE")
+        self._refuse("calls", LIVE.calls)
 
     call_graph = links
 
     def latency(self, table: NodeTable, callers: IntArray, called: IntArray) -> FloatArray:
         if self._round_trips is None:
-            self._refuse("round trips", "--round-trips FILE")
+            self._refuse("round trips", LIVE.round_trips)
         return self._round_trips.latency(table, callers, called)
 
 
@@ -63,7 +63,7 @@ class _RefusingSignals(_Refusing, Signals):
     """The signals of a scheduler without a file of them."""
 
     def refuse(self, name: str) -> NoReturn:
-        self._refuse(f'the signal "{name}"', "--signals FILE")
+        self._refuse(f'the signal "{name}"', LIVE.signals)
 
 
 def refuse_missing_inputs(load: Callable[[], SchedulerConfiguration], where: str, options: Container[str] = ()) -> None:

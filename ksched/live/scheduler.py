@@ -50,6 +50,7 @@ from ksched.objects.wellknown import DEFAULT_SCHEDULER
 from ksched.sim.kernel import Kernel
 from ksched.tables import ExpectedPod, NodeTable, PodView, SpecInfo
 from ksched.tables.memo import clear_memos
+from ksched.tables.remedies import LIVE
 
 CLEAR_CACHES_S = 20
 """Every real pod has a spec object of its own, which the caches that are keyed by it keep alive."""
@@ -246,7 +247,7 @@ class LiveScheduler:
             self._attach(scheduler, kernel)
         tasks.create_task(free_memory(_frameworks(scheduler)))
         try:
-            with warning_after_decisions(scheduler, self._warn):
+            with warning_after_decisions(scheduler, self._warn, LIVE):
                 await kernel.run_forever()
         except Exception as error:
             self._rebuilds += 1

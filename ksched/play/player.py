@@ -40,6 +40,7 @@ from ksched.runs.cluster_options import ClusterOptions
 from ksched.runs.policies import ClusterTraits, Policy, PolicyFragment, complete, policy_of
 from ksched.runs.run_spec import SchedulerSource
 from ksched.tables.known_names import KnownNames
+from ksched.tables.remedies import PLAY
 from ksched.units import SECOND
 
 _REGISTRATION = 5 * SECOND
@@ -130,7 +131,7 @@ def _play(file: Play, cell: Cell) -> Record:
     _await_registration(cluster)
     last_applied: dict[ObjectKey, KubeObject] = {(type(node), node.key): node for node in nodes}
     overloads: list[str] = []
-    with unknown_names_of(profiles) as unknown:
+    with unknown_names_of(profiles, lambda: KnownNames(cluster.scheduler.cache.table, created), PLAY) as unknown:
         for step in others:
             cluster.run(step.at_ns)
             overloads += excess_loads(cluster, MEMORY)
@@ -141,7 +142,7 @@ def _play(file: Play, cell: Cell) -> Record:
         cluster.run(file.span_ns)
     if (faults := cluster.feature(FaultsFeature)) is not None:
         record.faults = faults.injector.records
-    records = unknown.warnings(lambda: KnownNames(cluster.scheduler.cache.table, created))
+    records = unknown.warnings()
     records += [warning for feature in cluster.features for warning in feature.scenario_warnings()]
     for warning in (
         *(warning for step in steps for warning in late_rules(step.apply)),

@@ -58,6 +58,7 @@ from ksched.runs.source import Source, expected_pods, release_trace, setup_sourc
 from ksched.sim.event_log import logged_kernel
 from ksched.sim.kernel import Kernel
 from ksched.tables.known_names import KnownNames
+from ksched.tables.remedies import REPLAY
 from ksched.traces import Trace
 from ksched.traces.analysis.load import missing_requests
 from ksched.traces.recorded.recorded_placement import pools_and_prices, recorded_usage
@@ -280,7 +281,7 @@ class Simulation:
         self.scheduler: Scheduler = cluster.scheduler
 
         frameworks = self.frameworks()
-        self.unknown_names = unknown_names_of(setup.scheduler.profiles)
+        self.unknown_names = unknown_names_of(setup.scheduler.profiles, self.known_names, REPLAY)
         self.unknown_names.watch_values()
         self._all_nodes = setup.nodes
         self._plugin_values = PluginValues(partial(getattr, cluster.kernel, "now"))
@@ -357,7 +358,7 @@ class Simulation:
 
     def _feature_facts(self) -> dict[str, Any]:
         """Collect the inputs that the policy lacked, and what the features disclose about this run."""
-        facts: dict[str, Any] = {"lacked_inputs": self.unknown_names.lacked_inputs(self._known_names)}
+        facts: dict[str, Any] = {"lacked_inputs": self.unknown_names.lacked_inputs()}
         reasons = {feature.key: feature.why_unused() for feature in self.cluster.features}
         facts["unused_options"] = {key: reason for key, reason in reasons.items() if reason is not None}
         for feature in feature_classes():
@@ -407,13 +408,14 @@ class Simulation:
 
     def check_resource_names(self) -> None:
         """Raise PluginError if a plugin has read a resource under a wrong name."""
-        self.unknown_names.check_resources(self._known_names)
+        self.unknown_names.check_resources()
 
     def missing_input(self) -> list[WarningRecord]:
         """Describe what plugins have read within ``unknown_names`` since the last call, and the input lacks."""
-        return self.unknown_names.warnings(self._known_names)
+        return self.unknown_names.warnings()
 
-    def _known_names(self) -> KnownNames:
+    def known_names(self) -> KnownNames:
+        """Collect the names that the trace and its nodes have."""
         known = trace_names(self.trace, self._mode, self.scheduler.cache.table)
         if any(kind in ("label", "label value", "annotation") for kind, _ in self.unknown_names):
             known.add_nodes(self._all_nodes())  # some may have left, or not have joined yet

@@ -24,6 +24,7 @@ from ksched.objects.wellknown import (
     TENANT_LABEL,
     USER_LABEL,
 )
+from ksched.tables.remedies import REPLAY, Remedies
 
 if TYPE_CHECKING:
     from ksched.tables.node_table import NodeTable
@@ -178,7 +179,7 @@ class KnownNames:
         keys = self.names["pod label"] | self.names["pod annotation"]
         return [column for column, key in COLUMN_KEYS.items() if key in keys]
 
-    def describe_missing(self, kind: Kind, name: str) -> str:
+    def describe_missing(self, kind: Kind, name: str, remedies: Remedies = REPLAY) -> str:
         """Say that a name is missing, and what there is instead."""
         if kind == "unshown":
             return name
@@ -194,25 +195,23 @@ class KnownNames:
             subject, _, header = name.partition(" ")
             return f'the column "{header}" is empty for every {subject}, so it reads as NaN: fill it in'
         if (kind, name) == ("traffic", "round trips"):
-            return "this replay has no round trips, so all zones are equally far apart: give --round-trips FILE"
+            return f"the input has no round trips, so all zones are equally far apart: {remedies.round_trips}"
         if kind == "traffic":
-            return "this replay has no calls, so no pod has peers: give --calls FILE, or take the workload bytedance"
+            return f"the input has no calls, so no pod has peers: {remedies.calls}"
         if kind == "usage":
-            reason = "there is no metrics server; a replay gets one from the key usage, or from measured usage"
+            reason = f"there is no metrics server; {remedies.usage}"
             if self._has_metrics:
                 reason = "the metrics server reports only cpu and memory"
             return f'usage of "{name}" reads as NaN everywhere, or as `unknown=` says: {reason}'
         if kind == "estimate":
-            return "pods have no estimated run time: give the trace some, as with replay: {estimates: run-time}"
+            pods = "some pods" if self.has(kind, name) else "pods"
+            return f"{pods} have no estimated run time: {remedies.estimates}"
         if kind == "column":
             missing = "queue, tenant or user" if name == "owner" else name
             present = ", ".join(self._columns()) or "no optional column"
             return f"the input has no {missing} for any job; jobs have: {present}"
         if kind == "annotation" and name == PRICE_ANNOTATION:
-            fix = "give a trace prices with --price"
-            if not self.is_imported:
-                fix += f", or a Node the annotation {name}"
-            return f"no node has a price, so nodes.price reads as 0 everywhere: {fix}"
+            return f"no node has a price, so nodes.price reads as 0 everywhere: {remedies.prices}"
         holder, noun, effect = _WORDING[kind]
         text = f'no {holder} has {noun} "{name}"'
         if remedy := self._column_remedy(holder, name):
@@ -231,12 +230,13 @@ class KnownNames:
             return f'{text}; did you mean "{close}"?'
         return f"{text}{effect}; {holder}s have: {_listed(present_names)}"
 
-    def describe_with_remedy(self, kind: Kind, name: str) -> str:
+    def describe_with_remedy(self, kind: Kind, name: str, remedies: Remedies) -> str:
         """Say that a name is missing and how to provide it, unless the description itself has the remedy."""
-        text = self.describe_missing(kind, name)
+        text = self.describe_missing(kind, name, remedies)
         if kind == "column":
             meaning = _IMPORT_MEANINGS.get(name, name)
-            return f"{text}; add that column to the job table, or name it with --column {meaning}=HEADER"
+            key = COLUMN_KEYS.get(name, USER_LABEL)  # any owner will do
+            return f"{text}; {remedies.column.format(meaning=meaning, key=key)}"
         if kind not in _REMEDIES or name == PRICE_ANNOTATION or self._column_remedy(_WORDING[kind][0], name):
             return text
         if _closest_name(name, self.names[kind]) or (self.is_imported and kind.endswith("annotation")):

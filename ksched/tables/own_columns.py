@@ -79,7 +79,7 @@ def refuse_column(subject: Subject, name: str, known: Collection[str], remedy: s
         hints.append(f'did you mean "{close}"?')
     hints.append(f"{subject}s have: {first_of(sorted(known), _MAX_LISTED)}" if known else f"{subject}s have none")
     text = f'a plugin reads the column "{name}", which no {subject} has'
-    raise PluginError(text, hint=" ".join(hints) + (f"; {remedy}" if remedy else ""))
+    raise PluginError.for_missing(f"{subject} column", name, text, " ".join(hints) + (f"; {remedy}" if remedy else ""))
 
 
 def column_array(cells: Sequence[Cell] | AnyArray, dtype: npt.DTypeLike = object) -> AnyArray:

@@ -15,6 +15,7 @@ from ksched.errors import PluginError
 from ksched.objects import Node
 from ksched.tables.arrays import FloatArray, IntArray
 from ksched.tables.shown import Shown
+from ksched.tables.unknown_names import present_remedies
 
 if TYPE_CHECKING:
     from ksched.tables.node_table import NodeTable
@@ -77,10 +78,11 @@ class Signals:
         raise self._unknown(name, "a plugin")
 
     def _unknown(self, name: str, reader: str) -> PluginError:
-        hint = "give --signals FILE"
+        hint = present_remedies().signals
         if self.names:
             hint = did_you_mean(name, self.names) or f"there are: {', '.join(self.names)}"
-        return PluginError(f'{reader} reads the signal "{name}", which the input does not have', hint=hint)
+        problem = f'{reader} reads the signal "{name}", which the input does not have'
+        return PluginError.for_missing("signal", name, problem, hint)
 
 
 _shown = Shown(Signals())

@@ -18,7 +18,7 @@ import numpy as np
 
 from ksched.common.plugin_warnings import about_plugin
 from ksched.common.warning_record import WarningRecord
-from ksched.errors import PluginError
+from ksched.errors import MissingRead, PluginError
 from ksched.objects import Node, ObjectMeta
 from ksched.objects.core.node import NodeSpec, NodeStatus, NodeSystemInfo
 from ksched.objects.machinery.base import KubeModel
@@ -26,6 +26,7 @@ from ksched.objects.resources import CPU, MEMORY
 from ksched.objects.wellknown import DEADLINE, ESTIMATED_RUN, REQUESTED_RUN
 from ksched.tables.arrays import StrArray
 from ksched.tables.known_names import OWNERS, Kind, KnownNames
+from ksched.tables.remedies import REPLAY, Remedies
 
 if TYPE_CHECKING:
     from ksched.tables.node_table import NodeTable
@@ -65,6 +66,8 @@ _DECISIVE: tuple[Kind, ...] = (
 )
 """Without an input of these kinds, a user's policy did not do what it was written for. A resource that reads as 0 is a
 true value unless it is misnamed, and so is a label value that does not occur."""
+_HINTS_ONLY: tuple[Kind, ...] = ("label value", "preference", "unshown", "field")
+"""These kinds are worth a warning, but are no input whose lack could make a plugin fail."""
 _RUN_TIMES = ("estimated_run_s", "requested run time")
 _ANNOTATIONS = {"annotation": "node.metadata.annotations", "pod annotation": "pod.annotations"}
 _DROPPED_FIELDS = {
@@ -88,10 +91,13 @@ class UnknownName(NamedTuple):
     place: str
     """Function, file and line, as "MyPolicy.score, my_policy.py:12"."""
 
-    def sentence(self, table: NodeTable | KnownNames) -> str:
+    def sentence(self, table: NodeTable | KnownNames, remedies: Remedies = REPLAY) -> str:
         """Return the warning for the plugin's author, given the input's nodes or all of its names."""
         known = table if isinstance(table, KnownNames) else KnownNames(table)
-        text = known.describe_missing(self.kind, self.name)
+        return self.with_place(known.describe_missing(self.kind, self.name, remedies))
+
+    def with_place(self, text: str) -> str:
+        """Add the place of the read to a sentence about it."""
         return f"{text} ({self.place})" if self.place else text
 
 
@@ -101,10 +107,21 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
     Args:
         plugins: The names of the plugins that run, to which reads are attributed.
         has_user_code: Whether to watch the optional fields of single pods. Shipped code expects these to be absent.
+        known_names: Returns the names that the input has now. Without it, names are only collected.
+        remedies: How the user of this entry point supplies a missing input.
     """
 
-    def __init__(self, plugins: Iterable[str] = (), *, has_user_code: bool = True) -> None:
+    def __init__(
+        self,
+        plugins: Iterable[str] = (),
+        *,
+        has_user_code: bool = True,
+        known_names: Callable[[], KnownNames] | None = None,
+        remedies: Remedies = REPLAY,
+    ) -> None:
         super().__init__()
+        self._known_names = known_names
+        self.remedies = remedies
         self.has_user_code = has_user_code
         self.maps_left = WATCHED_MAPS if has_user_code else 0
         self.seen: defaultdict[Kind, set[str]] = defaultdict(set)
@@ -139,8 +156,29 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
         _activate(self)
         return self
 
-    def __exit__(self, *error: object) -> None:
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         _activate(self._outer.pop())
+        if isinstance(error, PluginError):
+            error.blame(self.missing_reads())
+
+    def missing_reads(self) -> Iterator[MissingRead]:
+        """Yield the inputs that plugins have read in vain so far, as the possible causes of an error."""
+        read = [unknown for unknown in self.values() if unknown.kind not in _HINTS_ONLY]
+        if not read or self._known_names is None:
+            return
+        known = self._known_names()
+        for unknown in read:
+            kind, name, _ = unknown
+            if kind == "estimate":  # one pod without any run time is enough, whatever the others have
+                is_missing = REQUESTED_RUN not in self.run_times_read
+            else:
+                is_missing = self._is_missing(kind, name, known) and not self._got_substitute(kind, name, known)
+            if is_missing:
+                yield MissingRead(kind, name, unknown.with_place(known.describe_with_remedy(kind, name, self.remedies)))
+
+    def _known(self) -> KnownNames:
+        assert self._known_names is not None, "this context only collects names"
+        return self._known_names()
 
     def add(self, kind: Kind, name: str, frame: FrameType) -> None:
         """Record the first read of a name."""
@@ -167,14 +205,11 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
             frame = frame.f_back
         return None
 
-    def warnings(self, known_names: Callable[[], KnownNames]) -> list[WarningRecord]:
-        """Describe each name that was noted since the last call, unless the input has it.
-
-        ``known_names`` is called only if there is such a name.
-        """
+    def warnings(self) -> list[WarningRecord]:
+        """Describe each name that was noted since the last call, unless the input has it."""
         if not self._unreported:
             return []
-        known = known_names()
+        known = self._known()
         warnings = []
         labels: set[tuple[str, str]] = set()
         for unknown, plugin in self._unreported:
@@ -188,23 +223,23 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
                 labels.add(label)
             if plugin is not None:
                 self.warned.add(plugin)
-            text = unknown.sentence(known)
+            text = unknown.sentence(known, self.remedies)
             warnings.append(WarningRecord("missing-input", text) if plugin is None else about_plugin(plugin, text))
         self._unreported = []
         return warnings
 
-    def check_resources(self, known_names: Callable[[], KnownNames]) -> None:
+    def check_resources(self) -> None:
         """Raise PluginError for a resource that read as 0 because the input has it under a similar name."""
         read = [(unknown, plugin) for unknown, plugin in self._unreported if unknown.kind in ("resource", "limit")]
         if not read:
             return
-        known = known_names()
+        known = self._known()
         for unknown, plugin in read:
             if fix := known.resource_correction(unknown.name):
                 problem = f'no node or pod has a resource "{unknown.name}", so it read as 0 ({unknown.place})'
                 raise PluginError(problem, where=plugin and f"plugin {plugin}", hint=fix)
 
-    def lacked_inputs(self, known_names: Callable[[], KnownNames]) -> dict[str, str]:
+    def lacked_inputs(self) -> dict[str, str]:
         """Decide which missing inputs leave the policy without a verdict, and describe each with its remedy.
 
         Usage and traffic count whoever reads them, and the report has their remedies. Other inputs count only if the
@@ -217,10 +252,10 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
         read = [(kind, name) for kind, name in self if kind in _DECISIVE and (kind, name) in self.read_by_user]
         if not read:
             return lacked
-        known = known_names()
+        known = self._known()
         for kind, name in read:
             if self._is_missing(kind, name, known) and not self._got_substitute(kind, name, known):
-                lacked[f"{kind} {name}"] = known.describe_with_remedy(kind, name)
+                lacked[f"{kind} {name}"] = known.describe_with_remedy(kind, name, self.remedies)
         return lacked
 
     def _is_missing(self, kind: Kind, name: str, known: KnownNames) -> bool:
@@ -251,6 +286,17 @@ def _activate(names: UnknownNames | None) -> None:
 def noting_unknown_names() -> UnknownNames:
     """Return a context that collects the unknown names that are read within it."""
     return UnknownNames()
+
+
+def present_remedies() -> Remedies:
+    """Return how the user of the running entry point supplies a missing input."""
+    return REPLAY if _noted is None else _noted.remedies
+
+
+def blame_missing_inputs(error: BaseException) -> None:
+    """Add the missing inputs to a plugin's error that is handled before it leaves the context."""
+    if _noted is not None and isinstance(error, PluginError):
+        error.blame(_noted.missing_reads())
 
 
 def note(kind: Kind, name: str) -> None:

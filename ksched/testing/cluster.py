@@ -31,6 +31,7 @@ from ksched.runs.policies import ANY_CLUSTER, complete
 from ksched.runs.source import Source
 from ksched.sim.kernel import SECOND
 from ksched.tables.factories import make_node
+from ksched.tables.remedies import TEST_CLUSTER
 
 Manifests = str | os.PathLike[str] | KubeObject | Iterable[KubeObject]
 
@@ -83,7 +84,7 @@ class Cluster(AssembledCluster):
         for scheduler in self.schedulers:
             scheduler.on_decision.append(self.decisions.append)
         self._warned: set[str] = set()
-        self._unknown_names = warning_after_decisions(self.schedulers[0], self._warn)
+        self._unknown_names = warning_after_decisions(self.schedulers[0], self._warn, TEST_CLUSTER)
         self._own_plugins = [plugin for plugin in configuration.declarations if not plugin.is_shipped]
         print_new(PluginWatch(self._own_plugins).warnings(), self._warned)
         self.populate(source)

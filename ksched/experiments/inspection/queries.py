@@ -16,6 +16,7 @@ from ksched.framework import Cycle, Framework
 from ksched.framework.configure.global_generators import kept_generators
 from ksched.framework.configure.profile import Profile
 from ksched.framework.decide.invoke import ignoring_division_by_zero
+from ksched.framework.diagnostics.plugin_watch import unknown_names_of
 from ksched.framework.explain.explain import explain
 from ksched.framework.explain.explanation import Explanation
 from ksched.framework.explain.twin import twin
@@ -25,6 +26,7 @@ from ksched.runs.route import ReplayRoute
 from ksched.runs.run_spec import RunSpec
 from ksched.runs.simulation import Simulation
 from ksched.tables import NodeTable, PodView
+from ksched.tables.remedies import REPLAY
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -49,8 +51,10 @@ def explain_next(
     added = {plugin.cls for plugin in (profile or framework.profile).plugins()}
     added -= {plugin.cls for plugin in framework.profile.plugins()}
     modules = simulation.resumed() if all(map(is_shipped, added)) else simulation.showing_features()
+    # What a query reads must not count as a read of the run.
+    unknown = unknown_names_of([profile or framework.profile], simulation.known_names, REPLAY)
     # Two copies, because a stateful plugin may answer a second query differently.
-    with modules, kept_generators(), framework.objects.plugin_values.paused():
+    with modules, unknown, kept_generators(), framework.objects.plugin_values.paused():
         decider, _, cycle = new_query()
         explanation = explain(*new_query(), fit_on=fit_on, decision=decider.schedule(pod, cycle, top=5))
     explanation.decision.pod = detached(pod)

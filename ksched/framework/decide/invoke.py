@@ -97,10 +97,12 @@ def check_bounds(plugin: PluginRecord, scores: Raw, raw: Raw, nodes: NodeView) -
         problem = f"{scores[place]}, expected a finite number"
     else:
         problem = f"{scores[place]} after normalisation, expected a finite number from 0 to {MAX_NODE_SCORE}"
-    raise PluginError(
+    error = PluginError(
         f"plugin {plugin.name}: score of node {nodes.names[place]} is {problem}{line_of(plugin.cls, 'score')}",
         hint=_bounds_hint(plugin, raw[place], scores[place]),
     )
+    error.is_hint_a_guess = not np.isfinite(raw[place])
+    raise error
 
 
 def _bounds_hint(plugin: PluginRecord, raw: Any, normalised: Any) -> str:

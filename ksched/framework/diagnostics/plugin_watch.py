@@ -15,6 +15,8 @@ from ksched.framework.diagnostics.mistakes import line_of
 from ksched.framework.plugin_record import PluginRecord, changes_since
 from ksched.framework.protocols import OUTER_POINTS
 from ksched.tables import PodView
+from ksched.tables.known_names import KnownNames
+from ksched.tables.remedies import Remedies
 from ksched.tables.unknown_names import UnknownNames
 
 if TYPE_CHECKING:
@@ -82,11 +84,17 @@ def watching_plugins(plugins: Iterable[PluginRecord] = ()) -> Iterator[PluginWat
         _watch = outer
 
 
-def unknown_names_of(profiles: Iterable[Profile]) -> UnknownNames:
-    """Return the context that notes what the plugins of ``profiles`` read and the input may lack."""
+def unknown_names_of(
+    profiles: Iterable[Profile], known_names: Callable[[], KnownNames], remedies: Remedies
+) -> UnknownNames:
+    """Return the context that notes what the plugins of ``profiles`` read and the input may lack.
+
+    A PluginError that leaves it names the missing inputs, with the ``remedies`` of the entry point.
+    """
     plugins = [plugin for profile in profiles for plugin in profile.plugins()]
     has_user_code = not all(plugin.record.is_shipped for plugin in plugins)
-    return UnknownNames((plugin.name for plugin in plugins), has_user_code=has_user_code)
+    names = [plugin.name for plugin in plugins]
+    return UnknownNames(names, has_user_code=has_user_code, known_names=known_names, remedies=remedies)
 
 
 def observe_rank(policy: Any, method: str, rank: object) -> None:

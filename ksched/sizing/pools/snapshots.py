@@ -39,6 +39,7 @@ from ksched.sizing.pools.rehearsal import Rehearsal, Setback
 from ksched.sizing.pools.result import PoolAnswer, PoolCapacity, PoolSize
 from ksched.sizing.targets import Point, Sample, Target
 from ksched.tables.known_names import KnownNames
+from ksched.tables.remedies import SIZING
 from ksched.traces import Trace
 from ksched.traces.kubernetes.controllers import CONTROLLERS_VERSION, jobs_without_failure_policies
 from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
@@ -119,13 +120,13 @@ def size_pools(
                 raise InputError("the cluster has no second zone to survive in", where="survive", hint=hint)
             planner = _planner(cluster, policy, spec, seeds, survive, progress)
             plugins = [plugin.record for profile in profiles for plugin in profile.plugins()]
-            with unknown_names_of(profiles) as unknown, watching_plugins(plugins) as watch:
+            known_names = partial(_known_names, trace, cluster, profiles[0])
+            with unknown_names_of(profiles, known_names, SIZING) as unknown, watching_plugins(plugins) as watch:
                 pool_plan = planner.run()
             answers[policy] = _answer(cluster, pool_plan)
-            known_names = partial(_known_names, trace, cluster, profiles[0])
-            unknown.check_resources(known_names)
+            unknown.check_resources()
             of_plugins += watch.warnings()
-            of_plugins += unknown.warnings(known_names)
+            of_plugins += unknown.warnings()
             trials = sorted(pool_plan.sized.trials.items(), key=lambda item: -item[1])
             pending = {sum(sizes): count for sizes, count in trials}
             samples = {total: Sample((count,), count, math.nan) for total, count in sorted(pending.items())}

@@ -10,6 +10,7 @@ import yaml
 
 import ksched
 from ksched.live.recording_file import RecordingFile
+from ksched.tables.remedies import SERVE
 from ksched.testing import make_node, make_pod
 from ksched.traces.kubernetes.allowed_fields import allowed
 from ksched.traces.kubernetes.chosen_annotations import KEPT_ANNOTATIONS, keeping_annotations
@@ -167,7 +168,7 @@ def test_a_scheduler_without_an_end_warns_after_its_first_decision():
 
     lines = []
     cluster = new_cluster(configuration_of("cap.py:Cap"), nodes=1)
-    with warning_after_decisions(cluster.scheduler, lines.append):
+    with warning_after_decisions(cluster.scheduler, lines.append, SERVE):
         for name in "ab":
             cluster.client.create(make_pod(name, cpu=1, annotations={MOST: "2"}))
         cluster.run(10**9)

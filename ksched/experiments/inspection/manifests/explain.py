@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from functools import partial
 
 from ksched.common.nouns import count
 from ksched.common.shell import quoted
@@ -34,6 +35,7 @@ from ksched.objects.wellknown import FINISHED, HOSTNAME_LABEL
 from ksched.runs.policies.recorded_queues import KUEUE
 from ksched.tables import PodView
 from ksched.tables.known_names import KnownNames
+from ksched.tables.remedies import EXPLAIN
 from ksched.traces.formats.kubectl import has_run
 
 _OF_THIS_NODE = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
@@ -157,10 +159,10 @@ def explain_manifests(
     for enabled in framework.profile.points["jobs"]:
         added += (f"the job policy {enabled.plugin.name} is not evaluated: it may hold the pod before it is tried",)
     added += add_gang(given, framework, target, pod)
-    with unknown_names_of([framework.profile]) as unknown:
+    known_names = partial(KnownNames, framework.table, [pod.pod, *given.every(Pod)])
+    with unknown_names_of([framework.profile], known_names, EXPLAIN) as unknown:
         explanation = _explain_unbound(given, framework, target, pod, tuple(fit_on))
-    missing = unknown.warnings(lambda: KnownNames(framework.table, [pod.pod, *given.every(Pod)]))
-    added += tuple(warning.text for warning in missing)
+    added += tuple(warning.text for warning in unknown.warnings())
     bound = given.get(Pod, pod.key) if target.workload is None else None
     if bound is not None and bound.spec.node_name:
         explanation = replace(explanation, bound_to=bound.spec.node_name, not_started=why_not_started(given, bound))
@@ -175,7 +177,8 @@ def explain_manifests(
     # A rollout may free quota. Any other refusal applies to all replicas.
     if not isinstance(subject, Pod) and (refused is None or refused.startswith("exceeded quota")):
         stored = _as_stored(given, existing, framework)
-        coming = describe_replicas(subject, given.previous(subject), stored, configuration, seed)
+        with unknown:
+            coming = tuple(describe_replicas(subject, given.previous(subject), stored, configuration, seed))
     return replace(
         explanation, remarks=(*added, *coming, *explanation.remarks, *find_warnings(given, framework, explanation))
     )
