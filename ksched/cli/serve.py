@@ -14,7 +14,7 @@ from ksched.cli.policy_options import PolicyOption
 from ksched.cli.scheduler import not_installed, warn
 from ksched.common.shell import quoted
 from ksched.common.sockets import listen
-from ksched.errors import InputError
+from ksched.errors import InputError, PluginError
 
 if TYPE_CHECKING:
     from ksched.serve.backend import RealTime, WhileWaiting
@@ -89,8 +89,17 @@ def serve(
             stack.enter_context(simulation.resumed())
         if controllers == "all":
             stack.enter_context(warning_after_decisions(cluster.scheduler, warn, SERVE))
-        app = application(RequestHandler(Backend(cluster, pace), usage=controllers == "all"), pace, token)
-        uvicorn.Server(server_config(app, certificate, Path(folder))).run(sockets=[listening])
+        errors: list[PluginError] = []
+
+        def stop(error: PluginError) -> None:
+            errors.append(error)
+            server.should_exit = True
+
+        app = application(RequestHandler(Backend(cluster, pace), usage=controllers == "all"), pace, token, stop)
+        server = uvicorn.Server(server_config(app, certificate, Path(folder)))
+        server.run(sockets=[listening])
+        if errors:
+            raise errors[0]
 
 
 def _pace(kernel: Any, speed: str) -> RealTime | WhileWaiting:

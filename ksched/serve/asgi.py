@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 import hmac
 import json
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn
 
 import uvicorn
 from starlette import responses
@@ -18,6 +18,7 @@ from starlette.requests import Request as HttpRequest
 from starlette.routing import Route
 
 from ksched.cluster.apiserver.errors import ApiError
+from ksched.errors import PluginError
 from ksched.serve.backend import RealTime, WhileWaiting
 from ksched.serve.credentials import Certificate
 from ksched.serve.handlers.router import RequestHandler, check_size
@@ -28,12 +29,30 @@ _OPEN = ("/healthz", "/livez", "/readyz", "/version")
 """Paths that need no token."""
 
 
-def application(handler: RequestHandler, pace: RealTime | WhileWaiting | None, token: str | None) -> Starlette:
-    """Build the application. Clients must present ``token`` unless it is None. It runs ``pace``, if given."""
+def _raise(error: PluginError) -> NoReturn:
+    raise error
+
+
+def application(
+    handler: RequestHandler,
+    pace: RealTime | WhileWaiting | None,
+    token: str | None,
+    on_plugin_error: Callable[[PluginError], object] = _raise,
+) -> Starlette:
+    """Build the application. Clients must present ``token`` unless it is None. It runs ``pace``, if given.
+
+    ``on_plugin_error`` is called when a plugin fails, after which the simulation cannot continue.
+    """
+
+    async def pass_time(pace: RealTime | WhileWaiting) -> None:
+        try:
+            await pace.run()
+        except PluginError as error:
+            on_plugin_error(error)
 
     @asynccontextmanager
     async def running(app: Starlette) -> AsyncIterator[None]:
-        passing = None if pace is None else asyncio.create_task(pace.run())
+        passing = None if pace is None else asyncio.create_task(pass_time(pace))
         yield
         if passing is not None:
             passing.cancel()
@@ -48,7 +67,11 @@ def application(handler: RequestHandler, pace: RealTime | WhileWaiting | None, t
         query: dict[str, list[str]] = {}
         for name, value in http.query_params.multi_items():
             query.setdefault(name, []).append(value)
-        return _sent(await handler.answer(Request(http.method, http.url.path, query, http.headers, body)))
+        try:
+            return _sent(await handler.answer(Request(http.method, http.url.path, query, http.headers, body)))
+        except PluginError as error:
+            on_plugin_error(error)
+            return _sent(failure(ApiError(500, "InternalError", error.message)))
 
     return Starlette(routes=[Route("/{path:path}", answer, methods=_METHODS)], lifespan=running)
 

@@ -1,8 +1,13 @@
 """An error after a read of a missing input names that input, and a remedy that the entry point has."""
 
+import json
 import pickle
 import re
+import subprocess
+import sys
+from contextlib import closing
 from dataclasses import astuple
+from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
@@ -149,3 +154,24 @@ def test_remedies_name_only_options_of_their_command(command, advice):
     group = typer.main.get_command(app)
     options = {name for parameter in group.get_command(None, command).params for name in parameter.opts}
     assert set(re.findall(r"--[a-z-]+", " ".join(astuple(advice)))) <= options
+
+
+@pytest.mark.slow
+def test_an_error_ends_a_served_cluster_with_one_message():
+    pytest.importorskip("uvicorn")
+    words = ["--nodes", "2", "--profile", "policies.py:Quickest", "--http", "--no-token", "--port", "0"]
+    command = [sys.executable, "-m", "ksched", "serve", *words, "--kubeconfig", "kubeconfig"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as server:
+        try:
+            url = server.stdout.readline().split()[-1]
+            pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}}
+            pod["spec"] = {"containers": [{"name": "app", "image": "app:1"}]}
+            with closing(HTTPConnection(url.removeprefix("http://"), timeout=60)) as connection:
+                headers = {"Content-Type": "application/json"}
+                connection.request("POST", "/api/v1/namespaces/default/pods", json.dumps(pod), headers)
+                connection.getresponse().read()
+            _, errors = server.communicate(timeout=60)
+        finally:
+            server.kill()
+    assert server.returncode == 2 and ESTIMATE in errors
+    assert not re.search("Traceback|division|replay:", errors)
