@@ -126,7 +126,6 @@ def next_steps(finding: Finding, directory: str = "") -> Iterator[str]:
 
 def note_lines(notes: Iterable[PatchNote], offered: int) -> Iterator[str]:
     """State each kind of note once: first those about some services, then those about all ``offered`` patches."""
-    of_some = []
     of_all = []
     for note in notes:
         # One kind may have several wordings, as for Helm and Argo CD, and none of them holds for every patch.
@@ -134,9 +133,7 @@ def note_lines(notes: Iterable[PatchNote], offered: int) -> Iterator[str]:
         if offered > 1 and len(note.texts) == offered and len(wordings) == 1:
             of_all.append(wordings.pop())
         else:
-            of_some.append(_first_with_reason(note.texts))
-    if of_some:
-        yield f"Check: {'; '.join(of_some)}."
+            yield f"Check: {_first_with_reason(note.texts)}."
     if of_all:
         yield f"For every patch: {'; '.join(of_all)}."
 

@@ -18,14 +18,17 @@ def lines(**objections):
 
 def test_a_note_on_every_patch_stands_once_and_hides_no_other():
     assert lines(web=[HELM], db=[HELM, BURSTABLE, ALONE], api=[HELM]) == [
-        "Check: db (no longer Guaranteed); db (its only replica restarts).",
+        "Check: db (no longer Guaranteed).",
+        "Check: db (its only replica restarts).",
         "For every patch: Helm will revert the patch.",
     ]
 
 
 def test_a_note_on_most_patches_hides_no_other():
-    (line,) = lines(web=[HELM], db=[HELM, ALONE], api=[])
-    assert line == "Check: web (Helm will revert the patch) and db; db (its only replica restarts)."
+    assert lines(web=[HELM], db=[HELM, ALONE], api=[]) == [
+        "Check: web (Helm will revert the patch) and db.",
+        "Check: db (its only replica restarts).",
+    ]
 
 
 def test_one_wording_is_not_claimed_for_a_patch_that_has_another():
