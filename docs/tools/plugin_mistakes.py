@@ -79,18 +79,6 @@ class OneNumber:
         return nodes.free("cpu").max()
 
 
-class ListOfScores:
-    """answers: score returned list
-
-    For a DataFrame column, use `frame["score"].to_numpy()`.
-    """
-
-    name = "ListOfScores"
-
-    def score(self, cycle, pod, nodes):
-        return [100 if free > 0 else 0 for free in nodes.free("cpu").tolist()]
-
-
 class Amounts:
     """answers: filter's keep mask is int64"""
 

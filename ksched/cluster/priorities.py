@@ -37,17 +37,20 @@ ADD_NODE = 20
 SUBMIT = 30
 """Workloads and pods created by the experiment."""
 
+PACE_AFTER_ENDS = 40
+"""Pods that run faster or slower since another has ended or a signal has changed. The scheduler sees the result."""
+
 SCHEDULE = 50
 """The scheduler takes the next pod from its queue."""
 
 BIND = 55
 """Binding cycles, which run beside the scheduling cycles: what can be decided at an instant is decided first."""
 
-PLAN_JOBS = 57
-"""Job policies, which see the result of all earlier scheduling cycles."""
-
-PACE = 58
+PACE = 56
 """Pods that run faster or slower, now that it is clear who runs beside them."""
+
+PLAN_JOBS = 57
+"""Job policies, which see the result of all earlier scheduling cycles, with the speeds of the pods."""
 
 LOAD = 59
 """The search for a node's next excess of demand, now that its pods and their speeds are known."""

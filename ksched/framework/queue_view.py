@@ -14,6 +14,7 @@ from typing import Any
 import numpy as np
 
 from ksched.common.times import virtual_time
+from ksched.framework.executed_ends import ExecutedEnds
 from ksched.framework.queue import QueuedPod, SchedulingQueue
 from ksched.framework.queue.entries import NO_SLOT, Entry, Listing, Place
 from ksched.tables import NodeTable, PodView
@@ -21,7 +22,7 @@ from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray, St
 from ksched.tables.node_view import speeds_differ
 from ksched.tables.pod_columns import PodColumns
 from ksched.tables.pod_store import ListedPods, PlacedPods
-from ksched.tables.run_times import Pace, pace_on
+from ksched.tables.run_times import expected_execution
 from ksched.tables.unknown_names import note
 from ksched.units import SECOND
 
@@ -129,7 +130,7 @@ class RunningPods(PodColumns):
     Includes pods that are being bound.
     """
 
-    __slots__ = ("_head_start_s", "_now", "_started", "_table")
+    __slots__ = ("_ends", "_head_start_s", "_now", "_started", "_table")
 
     def __init__(
         self,
@@ -137,7 +138,9 @@ class RunningPods(PodColumns):
         now: int,
         started: Callable[[str], int],
         head_start_s: Callable[[PodView], float] = lambda pod: 0.0,
+        ends: ExecutedEnds | None = None,
     ) -> None:
+        self._ends = ends
         self._started = started
         self._head_start_s = head_start_s
         self._now = now
@@ -159,6 +162,7 @@ class RunningPods(PodColumns):
         other._made = self._made
         other._started = self._started
         other._head_start_s = self._head_start_s
+        other._ends = self._ends
         other._table = self._table
         other._now = now
         return other
@@ -187,37 +191,22 @@ class RunningPods(PodColumns):
     def estimated_left_s(self) -> FloatArray:
         """Estimated remaining run time, float64[n]: 0 where a pod runs longer, NaN where it is unknown.
 
-        It takes account of the node's speed, the work that earlier attempts have saved, and the overhead of the start.
+        It takes account of the pod's present speed, the work that earlier attempts have saved, and the overhead of the
+        start.
         """
+        if self._ends is not None:
+            uids = self.column("uid", attrgetter("uid"), object, is_fixed=True)
+            ends_s = self._ends.of(self, uids, self.estimated_run_s, self._table, self._now)
+            return np.maximum(ends_s - self._now / SECOND, 0.0)
+        # Nothing reports the progress, or else each pod keeps the speed of its node.
         head_start = self.column("head start", self._head_start_s, np.float64, is_fixed=True)
         needed_s = self.estimated_run_s - head_start
-        left_s = self._left_on_nodes(needed_s) if speeds_differ(self._table) else needed_s - self.ran_s
-        return np.maximum(left_s, 0.0)
+        if speeds_differ(self._table):
+            needed_s = needed_s / self.column("speed on node", self._speed_on_node, np.float64, is_fixed=True)
+        return np.maximum(needed_s - self.ran_s, 0.0)
 
-    def _left_on_nodes(self, work_s: FloatArray) -> FloatArray:
-        """Return how long the pods still need for their work on their nodes."""
-        table = self._table
-        model = table.run_times
-
-        def pace(pod: PodView) -> Pace:
-            node = table.node_of(pod.uid)
-            return Pace() if node is None else pace_on(pod, table.nodes[table.index[node]])
-
-        added_s = self.column("added on node", lambda pod: pace(pod).added_s, np.float64, is_fixed=True)
-        if model is not None and model.changes_with_time:
-            speeds = np.array([pace(pod).speed for pod in self.pods])
-            work_s = work_s - list(map(model.done_s, self.pods))
-            passed_s = np.minimum(self.ran_s, added_s)
-        else:
-            speeds = self.column("speed on node", lambda pod: pace(pod).speed, np.float64, is_fixed=True)
-            passed_s = self.ran_s
-        if model is not None and model.has_lockstep and (self.gang != "").any():
-            keys = self.column("gang in step", lambda pod: f"{pod.namespace}/{pod.gang}", np.str_, is_fixed=True)
-            gangs = np.unique(keys, return_inverse=True)[1]
-            slowest = np.full(len(self), np.inf)
-            np.minimum.at(slowest, gangs, speeds)
-            speeds = np.where(self.gang != "", slowest[gangs], speeds)
-        return np.asarray(work_s / speeds + added_s - passed_s)
+    def _speed_on_node(self, pod: PodView) -> float:
+        return expected_execution(pod, self._table, self._table.node_of(pod.uid), 0, self._now).speed
 
 
 class OtherPodsView:
@@ -232,6 +221,8 @@ class OtherPodsView:
         self.started: Callable[[str], int] = virtual_time
         self.head_start_s: Callable[[PodView], float] = lambda pod: 0.0
         """Returns the saved work that a pod begins with, less the overhead of its start."""
+        self.ends: ExecutedEnds | None = None
+        """Set where the speeds of pods vary."""
         self.not_admitted: Callable[[ListedPods], Listing | None] = lambda listed: None
         """Returns the pods that a job policy keeps out of the queue: one object for as long as they are the same."""
         self.before_listing: Callable[[], object] = lambda: None
@@ -296,7 +287,7 @@ class OtherPodsView:
         """Return the pods that have a node."""
         has_changed = self._placed.refresh()
         if self._running is None:
-            self._running = RunningPods(NodeTable(), now, self.started, self.head_start_s)
+            self._running = RunningPods(NodeTable(), now, self.started, self.head_start_s, self.ends)
         if has_changed or now != self._running._now:
             self._running = self._running._at(now)  # a plugin may have kept the last one
         if has_changed:

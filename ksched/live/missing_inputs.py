@@ -1,16 +1,17 @@
-"""Refuse a policy that reads the usage history, the network or a signal, unless an option supplies it."""
+"""Refuse a policy that reads the usage history, the network or a signal without its option, or a run-time model."""
 
 from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Container
-from contextlib import suppress
 from types import CodeType, FunctionType
 from typing import Any, NoReturn
 
 from ksched.errors import InputError, PluginError
 from ksched.framework import Framework, SchedulerConfiguration
 from ksched.framework.configure.private_copy import own_copy
+from ksched.framework.configure.profile import Profile
+from ksched.framework.jobs.planner import JobPlanner
 from ksched.tables import NodeTable, PodView
 from ksched.tables.arrays import FloatArray, IntArray
 from ksched.tables.factories import make_node, make_pod, make_table
@@ -19,7 +20,9 @@ from ksched.tables.remedies import LIVE
 from ksched.tables.signals import Signals, showing_signals
 from ksched.tables.usage_history import showing
 
-_ACCESSORS = frozenset({"usage_history", "usage_by_pod", "peers", "latency", "call_graph", "signal", "forecast"})
+_ACCESSORS = frozenset(
+    {"usage_history", "usage_by_pod", "peers", "latency", "call_graph", "signal", "forecast", "model"}
+)
 
 
 class _Refusing:
@@ -71,8 +74,6 @@ def refuse_missing_inputs(load: Callable[[], SchedulerConfiguration], where: str
     history = None if "--prometheus" in options else RefusingHistory()
     network = None if "--calls" in options else RefusingNetwork(shown_network() if "--round-trips" in options else None)
     signals = None if "--signals" in options else _RefusingSignals()
-    if history is None and network is None and signals is None:
-        return
     with own_copy(), showing(history), showing_network(network), showing_signals(signals or Signals()):
         for profile in load().profiles:
             if profile.extenders:  # they are real services
@@ -80,16 +81,28 @@ def refuse_missing_inputs(load: Callable[[], SchedulerConfiguration], where: str
             # A plugin may have side effects, so no other is shown a pod that does not exist.
             if not any(_may_read(plugin.cls) for plugin in profile.plugins()):
                 continue
-            table = make_table([make_node("a"), make_node("b")])
-            table.add_pod(PodView(make_pod("running", cpu="100m", memory="100Mi")), "a")
-            pod = PodView(make_pod("new", cpu="100m", memory="100Mi"))
-            with suppress(PluginError):  # a plugin may need what only the real cluster has
-                framework = Framework(profile, table)
-                framework.queue_sort_key(pod, 0)
-                framework.schedule(pod, framework.new_cycle(pod))
+            try:
+                _try_policy(profile)
+            except PluginError as error:  # apart from a model, a plugin may need what only the real cluster has
+                if any(read.kind == "model" for read in error.missing_inputs):
+                    raise InputError(error.message, where=where, hint=error.hint) from None
     for missing in (history, network, signals):
         if missing is not None and missing.refusal is not None:
             raise InputError(missing.refusal.message, where=where, hint=missing.refusal.hint)
+
+
+def _try_policy(profile: Profile) -> None:
+    """Let a policy decide on an ordinary pod."""
+    table = make_table([make_node("a"), make_node("b")])
+    table.add_pod(PodView(make_pod("running", cpu="100m", memory="100Mi")), "a")
+    pod = PodView(make_pod("new", cpu="100m", memory="100Mi"))
+    framework = Framework(profile, table)
+    framework.queue_sort_key(pod, 0)
+    framework.schedule(pod, framework.new_cycle(pod))
+    if profile.points["jobs"]:
+        planner = JobPlanner(framework)
+        planner.store.add(pod, 0)
+        planner.plan(0)
 
 
 def _may_read(plugin: type) -> bool:

@@ -237,6 +237,10 @@ class Feature(Generic[OptionsT]):
         """Build its result tables."""
         return {}
 
+    def with_pod_columns(self, pods: pa.Table) -> pa.Table:
+        """Add its own columns to the table ``pods``. The cluster may be closed by then."""
+        return pods
+
     def tables_of_pods(self, pods: pa.Table, end_ns: int) -> dict[str, pa.Table]:
         """Build the result tables that follow from the table ``pods``. The cluster may be closed by then."""
         return {}

@@ -27,6 +27,7 @@ from ksched.framework.decide.verification import NotNodeLocal
 from ksched.framework.diagnostics.metering import Meter
 from ksched.framework.diagnostics.plugin_values import PluginValues
 from ksched.framework.diagnostics.plugin_watch import deciding_points, unknown_names_of, watching_plugins
+from ksched.framework.executed_ends import ExecutedEnds
 from ksched.framework.jobs.confirmed_starts import ForgottenStart
 from ksched.framework.plugin_record import PluginRecord
 from ksched.objects.wellknown import ESTIMATED_RUN
@@ -313,6 +314,8 @@ class Simulation:
             self.recorder.ledger = JobLedger(cluster, self.recorder.pods)
             for framework in frameworks:
                 framework.pods.head_start_s = self.recorder.ledger.head_start_s
+                if cluster.processes.work is not None and not cluster.processes.work.is_steady:
+                    framework.pods.ends = ExecutedEnds(self.recorder.ledger)
 
         client = cluster.api.client("trace")
         with self.showing_features():  # the first pods of DaemonSets are scheduled here
@@ -480,7 +483,8 @@ class Simulation:
             optional["plugin_values"] = self._plugin_values.to_arrow()
         kubelets, nominal_speed = self.cluster.config.kubelet.enabled, self.cluster.processes.work is None
         renamed_jobs = original_names(self.trace)
-        disclosures = disclosures_of(self._setup, self.unknown_names.run_times_read, self.recorder.preferred_scores())
+        run_times_read = self.unknown_names.run_times_read | self.unknown_names.read_through_model[0]
+        disclosures = disclosures_of(self._setup, run_times_read, self.recorder.preferred_scores())
         pools = pools_and_prices(self.trace)
         is_long = close and self._mode == "timestamp" and len(self.recorder.pods) > _MANY_PODS
         if close:
@@ -489,6 +493,8 @@ class Simulation:
             del self._driver.replay
             release_trace(self.trace)
         tables = self.recorder.tables(renamed_jobs, can_end=self._mode == "timestamp")
+        for feature in features:
+            tables["pods"] = feature.with_pod_columns(tables["pods"])
         if has_idled:
             tables |= {name: until(tables[name], end_us) for name in ("pods", "nodes", "samples")}
         tables["nodes"] = _with_pools(tables["nodes"], pools)

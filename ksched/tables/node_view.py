@@ -15,6 +15,7 @@ from typing import Any, Generic, Self, TypeVar, overload
 import numpy as np
 import numpy.typing as npt
 
+from ksched.errors import PluginError
 from ksched.objects import CPU, MEMORY, Node, Taint
 from ksched.objects.core.tolerations import tolerates
 from ksched.objects.host_ports import HostPort
@@ -42,7 +43,7 @@ from ksched.tables.node_table import (
 )
 from ksched.tables.pod_counts import CountColumn, PodSelector, TermColumn, TermKind, pod_selector
 from ksched.tables.pod_view import PodView
-from ksched.tables.run_times import annotated_speed, shown_inputs
+from ksched.tables.run_times import annotated_speed, shown_inputs, shown_model
 from ksched.tables.signals import Forecast, shown_signals
 from ksched.tables.unknown_names import note, note_column, note_input, watched_nodes
 from ksched.tables.usage_history import Unknown, history_of, query
@@ -428,10 +429,29 @@ class NodeView:
         model = self._table.run_times
         return seconds if model is None else seconds + model.added_seconds(pod, self._table)[self._select]
 
+    @property
+    def model(self) -> Any:
+        """The attributes and methods of the class that ``run_time.model`` names. This is not node-local.
+
+        They belong to a copy that has had every hook of the run's model, but makes other random draws. Only read it:
+        a policy that changes it is refused.
+
+        Raises:
+            PluginError: The run has no such model. A real cluster never has one.
+        """
+        self.reads |= ELSEWHERE
+        model = shown_model()
+        if model is None:
+            problem = "the policy reads nodes.model, but there is no run-time model"
+            remedy = "only a replay has one, from the key run_time.model"
+            raise PluginError.for_missing("model", "nodes.model", problem, remedy)
+        note_column("model", model.name)
+        return model.view
+
     def input_ready_s(self, pod: PodView) -> FloatArray:
         """Return when the data from a pod's predecessors would be on each node, float64[n]; 0 if it has none.
 
-        It is on the clock of ``cycle.now_s``. A pod that is placed earlier holds its node and waits, so it would end
+        They are seconds, like ``plan.now_s``. A pod that is placed earlier holds its node and waits, so it would end
         :meth:`run_time` after the later of the two. Of a job that is still held, only the ended predecessors count.
         """
         inputs = shown_inputs()

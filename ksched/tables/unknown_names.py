@@ -129,7 +129,7 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
         self.run_times_read: set[str] = set()
         """The annotations with an estimated or requested run time whose value a plugin was given."""
         self.columns_read: defaultdict[str, set[str]] = defaultdict(set)
-        """The own columns that plugins have read, of a "job" or a "node"."""
+        """The own columns that plugins have read, of a "job" or a "node"; under "model", that of ``nodes.model``."""
         self.inputs_read: set[str] = set()
         """What else plugins were given: "deadlines", "watts", "run times by node", "signal NAME" or "forecast"."""
         self.read_by_user: set[tuple[Kind, str]] = set()
@@ -145,6 +145,14 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
         self._plugins = tuple(plugins)
         self._unreported: list[tuple[UnknownName, str | None]] = []
         self._outer: list[UnknownNames | None] = []
+
+    @property
+    def read_through_model(self) -> tuple[set[str], set[str]]:
+        """The run times and the job columns that the model has read, if a plugin could get them from it."""
+        if "model" not in self.columns_read:
+            return set(), set()
+        run_times, columns, *_ = self.of_models
+        return run_times - {REQUESTED_RUN}, columns["job"]  # the framework itself reads the requested ones
 
     def watch_values(self) -> None:
         """Also note label values and preferences. Only a whole workload shows that one is missing."""
@@ -353,7 +361,7 @@ def note_input(name: str) -> None:
 
 
 def note_column(subject: str, name: str) -> None:
-    """Record that a plugin has read an own column of a "job" or a "node"."""
+    """Record that a plugin has read an own column of a "job" or a "node", or the run-time "model"."""
     if _noted is not None:
         _noted.columns_read[subject].add(name)
 

@@ -916,6 +916,7 @@ class Link:
 
     def pod_started(self, pod, node):
         assert pod.uid not in self.flows
+        pod.record(flows=len(self.flows))
         self.flows.add(pod.uid)
         self.warm.add(node.name)
         return len(self.flows) == 3
@@ -923,6 +924,13 @@ class Link:
     def pod_ended(self, pod, node):
         self.flows.remove(pod.uid)
         return len(self.flows) == 2
+
+
+class WarmFirst:
+    name = "WarmFirst"
+
+    def score(self, cycle, pod, nodes):
+        return [100 * (name in nodes.model.warm) for name in nodes.names]
 """
 
 
@@ -931,6 +939,11 @@ def model_with_state(s, rng):
     s.files["transfer.py"] = _SHARED_LINK
     s.configure(run_time={"model": "transfer.py:Link"})
     s.speeds = (0, s.speeds[1])
+
+
+@feature(0.6, needs="model_with_state")
+def reads_model(s, rng):
+    s.enable("transfer.py:WarmFirst")
 
 
 @feature(0.12, needs="gangs")

@@ -188,7 +188,6 @@ class SignalFeed(Signals):
             for node in scheduler.cache.table.nodes[:1]:
                 scheduler.events.moved(NODE_OTHER_UPDATE, node, node)
             if scheduler.jobs is not None and scheduler.jobs.planner.store.rows:
-                scheduler.jobs.planner.store.follow_speeds()
                 scheduler.jobs.trigger.replan()
 
 

@@ -286,6 +286,7 @@ def _decisions(
             if recorder.now_us <= until_us:
                 rows = recorder.decisions.rows
         decisions = recorder.decisions.finished()
+    assert isinstance(decisions, pa.Table)  # without a folder, nothing is streamed to a file
     # In the table loop, each decision takes effect at once.
     made = decisions.select(["t_us", "pod", "node"]).rename_columns(BINDING)
     if check is None and not has_same_schedule(bindings(run), made, until_us):

@@ -208,6 +208,7 @@ class ColumnsFeature(RecordingFeature):
         trace = setup.trace()
         return {
             "columns_read": {subject: sorted(names) for subject, names in sorted(missing.columns_read.items())},
+            "outcomes_read": sorted(missing.read_through_model[1].intersection(columns_of(trace.pods, "outcome"))),
             "recognized_columns": sorted(job_columns(trace.pods).keys() - own_columns(trace.pods).keys()),
             "undeclared_times": undeclared_times(trace),
             "origin_s": origin_s(trace),

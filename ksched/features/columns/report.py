@@ -15,6 +15,7 @@ from ksched.report.page.tables import Cell, Matrix, Section
 
 METRICS = ()
 GUARDRAILS = ()
+_SUBJECTS = ("job", "node", "model")
 _MAX_COLUMNS = 3
 _MAX_VALUES = 8
 
@@ -24,7 +25,7 @@ def with_assumptions(comparison: Comparison, assumptions: Assumptions) -> Assump
     by_policy = {}
     for policy in comparison.policies:
         runs = [run for of_workload in comparison.runs.values() for run in of_workload.get(policy, ())]
-        if read := {subject: headers for subject in ("job", "node") if (headers := _headers_read(runs, subject))}:
+        if read := {subject: headers for subject in _SUBJECTS if (headers := _headers_read(runs, subject))}:
             by_policy[policy] = read
     return replace(assumptions, columns_read=by_policy)
 

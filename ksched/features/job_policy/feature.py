@@ -148,7 +148,9 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
             if self.options is not None:
                 level.planner.store.suspend_overhead_s = self.options.suspend / SECOND
             level.planner.resubmits = self._resubmits
-            level.planner.store.head_start_s = self._ledger.head_start_s
+            level.planner.store.follow(self._ledger, lambda: cluster.kernel.now)
+            if cluster.processes.work is not None:
+                cluster.processes.work.on_signal.append(level.trigger.replan)
             level.workers.operator = workers
             level.planner.store.can_grow = True
             for workloads in level.workloads:

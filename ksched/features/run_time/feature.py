@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import cached_property, partial
 from math import prod
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 import pyarrow as pa
@@ -18,14 +18,13 @@ from ksched.cluster.kubelet.execution.run_time_model import (
     RunningPod,
     RunTimeModel,
     checked_speed,
-    has_hooks,
 )
 from ksched.cluster.kubelet.execution.work import Ran, Work
 from ksched.common.files import file_sha256
 from ksched.common.nouns import did_you_mean
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
-from ksched.features.run_time.expected import ExpectedRunTimes
+from ksched.features.run_time.expected import ExpectedRunTimes, has_node_questions
 from ksched.features.run_time.models import (
     GPU_MODEL,
     NODE,
@@ -39,10 +38,10 @@ from ksched.features.run_time.models import (
 )
 from ksched.features.run_time.node_speeds import TraceSpeeds
 from ksched.features.run_time.options import RunTimeOptions
+from ksched.features.run_time.pod_records import PodRecords
 from ksched.features.run_time.repeated_speeds import RepeatedSpeeds, repeats_node_table
 from ksched.framework.configure.model_kinds import RUN_TIME_MODEL
 from ksched.framework.configure.own_models import OwnModel, model_hash
-from ksched.framework.configure.private_copy import own_copy
 from ksched.framework.diagnostics.requirements import check_node_label
 from ksched.objects.scaling import WORKER_OF
 from ksched.objects.wellknown import SPEED_ANNOTATION, SPEED_COLUMN_LABEL
@@ -53,10 +52,13 @@ from ksched.runs.recording.pod_log import FinalPods
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.source import Source
 from ksched.sim.kernel import SECOND
-from ksched.tables.run_times import showing_run_times
+from ksched.tables.run_times import showing_model, showing_run_times
 from ksched.tables.unknown_names import UnknownNames
 from ksched.traces.replaying.dependencies import has_transfers
 from ksched.traces.speeds import has_derived_speeds, has_speeds, speed_signal
+
+if TYPE_CHECKING:
+    from ksched.features.run_time.model_copy import ModelCopy
 
 
 class RunTimeFeature(Feature[RunTimeOptions]):
@@ -135,8 +137,6 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         if self._of_trace is not None:
             models = [model for model in models if not repeats_node_table(model, self.setup)]
         by_node: list[Any] = [model for model in models if isinstance(model, Factors | MeasuredPairs)]
-        if hasattr(own, "speed") or hasattr(own, "added_seconds"):
-            by_node.append(own if has_hooks(own) else _separate_copy(self.options, where))
         lockstep = self.options.gangs != "each"
         full_speed = None
         if self._of_trace is not None:
@@ -155,13 +155,24 @@ class RunTimeFeature(Feature[RunTimeOptions]):
             full_speed=full_speed,
         )
         cluster.processes.work = self._work
-        self._work.on_changed_model.append(partial(_follow_speeds, cluster))
-        self._expected = None
-        if by_node or self._of_trace:
-            self._expected = ExpectedRunTimes(self._of_trace, by_node, self._work, has_lockstep=lockstep)
+        has_signal = self._of_trace is not None and self._of_trace.has_signal
+        self._work.is_steady = not (self._has_options or self._has_transfers or has_signal)
+        self._copy = None if own is None else self._copy_of_model(where)
+        expected = ExpectedRunTimes(self._of_trace, by_node, self._copy, self._work)
+        self._expected = expected if by_node or self._of_trace or has_node_questions(own) else None
+        self._work.on_hook.append(self._tell_copy)
         self._repeated = None
         if self._of_trace is not None and self._of_trace.matrix is None and (self.options.factors or own):
             self._repeated = RepeatedSpeeds(self._work, find_node)
+
+    def _copy_of_model(self, where: str) -> ModelCopy:
+        from ksched.features.run_time.model_copy import ModelCopy  # most runs need no cloudpickle
+
+        return ModelCopy(partial(_own, self.options.model_copy(deep=True), where), self.setup.seed)
+
+    def _tell_copy(self, hook: str, pod: RunningPod, node: Machine) -> None:
+        assert self._copy is not None
+        self._copy.tell(hook, pod, node, self._work.read_ns())
 
     def transform(self, source: Source) -> Source:
         replay = source.replay
@@ -173,11 +184,17 @@ class RunTimeFeature(Feature[RunTimeOptions]):
             replay = self._of_trace.pods.follow(replay)
         return source._replace(replay=replay)
 
-    def shown_to_plugins(self) -> AbstractContextManager[None]:
-        return showing_run_times(self._expected)
+    @contextmanager
+    def shown_to_plugins(self) -> Iterator[None]:
+        with showing_run_times(self._expected), showing_model(self._copy and self._copy.shown):
+            yield
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         self._log = RunTimeLog(self._work)
+        self._records = None
+        if self._copy is not None:
+            self._records = PodRecords(cluster, recorder.pods)
+            self._work.records = self._records.values
         self._has_usage = cluster.processes.usage is not None
 
     def fill(self, pods: FinalPods) -> None:
@@ -199,12 +216,15 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         return ""
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
-        if self._expected is not None:
-            self._expected.finish()
+        if self._copy is not None:
+            self._copy.finish()
         tables = {"run_times": self._log.to_arrow()}
         if self._has_speeds:
             tables["fastest"] = fastest_table(self.setup.trace())
         return tables
+
+    def with_pod_columns(self, pods: pa.Table) -> pa.Table:
+        return pods if self._records is None else self._records.added_to(pods)
 
     @classmethod
     def run_facts(cls, setup: Setup, cluster: Cluster, missing: UnknownNames) -> dict[str, Any]:
@@ -232,23 +252,6 @@ def _check_every_node_has_a_speed(setup: Setup) -> None:
         if SPEED_COLUMN_LABEL not in node.metadata.labels and SPEED_ANNOTATION not in node.metadata.annotations:
             text = f"the run times of the jobs are unknown on machines such as {node.name}"
             raise InputError(text, where=trace.where, hint="let the autoscaler copy nodes of the node table")
-
-
-def _separate_copy(options: RunTimeOptions, where: str) -> OwnModel:
-    """Build the user's model once more, so that no question of a scheduler can change the one that the run follows.
-
-    It shares no instance, class, module or argument with that.
-    """
-    with own_copy():
-        return _own(options.model_copy(deep=True), where)
-
-
-def _follow_speeds(cluster: Cluster) -> None:
-    """Let the estimates of running jobs go on at their new speeds."""
-    for scheduler in cluster.schedulers:
-        if scheduler.jobs is not None:
-            scheduler.jobs.planner.store.follow_speeds()
-            scheduler.jobs.planner.store.sync(cluster.kernel.now)
 
 
 class Product:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Container, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from inspect import isfunction, unwrap
 from types import ModuleType
-from typing import Any, TypeVar
+from typing import Any
 
 from ksched.errors import InputError
 from ksched.framework.configure.checksums import Checksum
@@ -14,62 +14,58 @@ from ksched.framework.configure.loaded_modules import nested_code
 from ksched.framework.configure.models import shared_parts
 from ksched.framework.configure.user_code import UserCode
 
-T = TypeVar("T")
-
 _FREE_COST = 100_000
 """What the checks of one variable may cost before questions have to pay for them."""
 
 
 class PurityCheck:
-    """Compares the variables of a model before and after the questions that are asked for a policy.
+    """Compares the variables of a model before the first question since a hook, and before the next hook.
 
-    The checks of a variable may cost about as much as the questions, so a large one is checked only around some of
-    them. A model without hooks must never change at all, and :meth:`finish` finds what those checks have missed.
+    The checks of a variable may cost about as much as the questions, so a large one is checked only now and then.
     """
 
-    def __init__(self, instance: object, *, has_hooks: bool) -> None:
+    def __init__(self, instance: object) -> None:
         self._instance = instance
         self._shared = _shared_variables(type(instance))
         self._constants = shared_parts()
         self._questions = 0
         self._spent: Counter[str] = Counter()
-        self._initial = None if has_hooks else self._checksums(())
+        self._before: dict[str, int] | None = None
+        self._skipped: set[str] = set()
 
-    def around(self, ask: Callable[[], T], questions: int) -> T:
-        """Call ``ask``, which asks so many ``questions``. Raise InputError if the model has changed."""
-        self._questions += questions
-        skipped = {name for name, cost in self._spent.items() if cost > _FREE_COST + self._questions}
-        before = self._checksums(skipped) if self._initial is None else self._initial
-        answer = ask()
-        self._compare(before, skipped)
-        return answer
+    def note_questions(self, count: int) -> None:
+        """Note that so many questions are about to be asked."""
+        self._questions += count
+        if self._before is None:
+            self._skipped = {name for name, cost in self._spent.items() if cost > _FREE_COST + self._questions}
+            self._before = self._checksums()
 
-    def finish(self) -> None:
-        """Check a model without hooks once more, if it has been asked."""
-        if self._initial is not None and self._questions:
-            self._compare(self._initial, ())
-
-    def _compare(self, before: Mapping[str, int], skipped: Container[str]) -> None:
-        changed = {name for name, _ in before.items() ^ self._checksums(skipped).items() if name not in skipped}
+    def verify(self) -> None:
+        """Raise InputError if the questions since the last call have changed the model."""
+        if self._before is None:
+            return
+        changed = {name for name, _ in self._before.items() ^ self._checksums().items()}
+        self._before = None
         if changed:
             raise InputError(
-                f"{type(self._instance).__name__} changes {min(changed)} when it is asked about a pod, but the policy "
+                f"{type(self._instance).__name__} changes {min(changed)} when it is asked or read, but the policy "
                 "also asks about nodes on which the pod never runs",
                 where="run_time.model",
                 hint="change the state only in pod_started(self, pod, node) and pod_ended(self, pod, node); "
                 "load data in __init__, and remember answers with functools.cache",
             )
 
-    def _checksums(self, skipped: Container[str]) -> dict[str, int]:
+    def _checksums(self) -> dict[str, int]:
         sums = {}
-        for name, value in self._variables():
-            if name not in skipped:
+        for name, value in self.variables():
+            if name not in self._skipped:
                 checksum = Checksum(value, self._constants)
                 sums[name] = checksum.value
                 self._spent[name] += checksum.cost
         return sums
 
-    def _variables(self) -> Iterator[tuple[str, object]]:
+    def variables(self) -> Iterator[tuple[str, object]]:
+        """Yield the names and values of the model's attributes, and of the variables that its code can reach."""
         state: Any = object.__getstate__(self._instance)
         for attributes in state if isinstance(state, tuple) else [state]:  # the second part has the slots
             for name, value in (attributes or {}).items():

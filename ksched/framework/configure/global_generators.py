@@ -14,7 +14,10 @@ States = tuple[Any, Any]
 
 def generator_states() -> States:
     """Return the states of both generators."""
-    return random.getstate(), np.random.get_state(legacy=False)
+    of_numpy = np.random.get_state(legacy=False)
+    if "key" in of_numpy["state"]:  # NumPy sets its state several times faster from a list
+        of_numpy["state"]["key"] = of_numpy["state"]["key"].tolist()
+    return random.getstate(), of_numpy
 
 
 def set_generator_states(states: States) -> None:

@@ -317,6 +317,17 @@ def own_copy(*, is_one_policy: bool = True) -> Iterator[None]:
 
 
 @contextmanager
+def separate_copy() -> Iterator[None]:
+    """Do what :func:`own_copy` does, even within :func:`without_isolation`."""
+    token = _is_isolating.set(True)
+    try:
+        with own_copy():
+            yield
+    finally:
+        _is_isolating.reset(token)
+
+
+@contextmanager
 def without_isolation() -> Iterator[None]:
     """Let runs use the caller's own modules."""
     token = _is_isolating.set(False)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import wraps
+from numbers import Real
 from typing import Any, ParamSpec, TypeVar
 
 import numpy as np
@@ -57,6 +58,8 @@ _ROUNDING_ERROR = 1e-9
 
 def raw_scores(plugin: PluginRecord, scores: Any, n: int, method: str = "score") -> Raw:
     """Validate a Score or NormalizeScore result and return it as int64[n] or float64[n]."""
+    if type(scores) is list and all(isinstance(score, Real) for score in scores):
+        scores = np.array(scores)
     if not isinstance(scores, np.ndarray) or scores.shape != (n,) or scores.dtype.kind not in "iuf":
         expected = f"int64[{n}] or float64[{n}]"
         raise wrong_answer(plugin, method, scores, expected, "return one number per row of the nodes given")

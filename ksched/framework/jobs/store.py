@@ -16,18 +16,18 @@ from ksched.framework.jobs.completed import CompletionLog
 from ksched.framework.jobs.graph import GraphStore
 from ksched.framework.jobs.node_limits import Labels
 from ksched.framework.jobs.packing import Devices
+from ksched.framework.jobs.progress import JobProgress
 from ksched.framework.jobs.queue import ExpectedEnds, JobQueue
 from ksched.framework.jobs.room import Room
 from ksched.framework.jobs.speeds import JobSpeeds
 from ksched.framework.jobs.states import GONE, WAITING, JobStates
 from ksched.framework.listers import Listers
-from ksched.objects import CPU
 from ksched.objects.gpu import GPU_INDEX_ANNOTATION
 from ksched.objects.scaling import SCALING, SUBMITTED_SIZE, WORKER_OF, ScalingCurve
 from ksched.objects.wellknown import MODEL, QUEUE_LABEL, TENANT_LABEL, USER_LABEL, WORKLOAD_ANNOTATION
 from ksched.tables import NODE, PodView
 from ksched.tables.arrays import BoolArray, IntArray
-from ksched.tables.run_times import pace_on
+from ksched.tables.run_times import Executor
 from ksched.tables.unknown_names import note, note_run_time
 from ksched.units import SECOND
 
@@ -187,8 +187,8 @@ class JobStore:
         """Whether elastic jobs keep their size as pods finish, which lets them run below the submitted one."""
         self.start_overhead_s = 0.0
         self.suspend_overhead_s = 0.0
-        self.head_start_s: Callable[[PodView], float] | None = None
-        """Returns the saved work that a pod begins with, less the overhead of its start, if that is known."""
+        self.progress = JobProgress(capacity.table, self.speeds)
+        self._synced_ns = 0
         self._objects = objects
         self.by_key: dict[Hashable, Job] = {}
         self._expecting: dict[Hashable, list[Job]] = {}
@@ -394,6 +394,9 @@ class JobStore:
 
     def sync(self, now: int) -> None:
         """Write the ``dirty`` jobs to the columns."""
+        if now != self._synced_ns:
+            self._synced_ns = now
+            self.dirty |= self.progress.unstarted
         if not self.dirty:
             return
         dirty = self.dirty
@@ -427,6 +430,7 @@ class JobStore:
         if job.replacement_key is not None:
             self._stop_expecting(job)
         self.stalled.discard(job)
+        self.progress.unstarted.pop(job, None)
         self._choosing.pop(job, None)
         self.changed.pop(job.row, None)
         self._unlist(job.row)
@@ -451,7 +455,7 @@ class JobStore:
         row = job.row
         self._take_out(row)
         self._write_sizes(job, exists)
-        self._write_progress(job, now)
+        self.progress.write(job, now)
         self.changed[row] = None
         if not exists or job in self._hidden:
             self._unlist(row)
@@ -535,34 +539,6 @@ class JobStore:
         elif self.stalled:
             self.stalled.discard(job)
 
-    def _write_progress(self, job: Job, now: int) -> None:
-        """Add the progress at the rates that held until now, and then set the new rates."""
-        row = job.row
-        placed = len(job.nodes)
-        row.add_progress(now)
-        if job.was_interrupted and not (placed and row.ran_s_rate):
-            self._set_back(job)
-        was_running = row.ran_s_rate
-        row.since = now
-        if not (placed and was_running and row.works_since > now):
-            row.works_since = now
-        row.ran_s_rate = placed > 0
-        row.service_rate = placed and placed * service_rate(job.template)
-        row.done_s_rate = job.curve.at(placed / row.pods) if job.curve else placed > 0
-        if placed and self.speeds.differ:
-            self._follow_nodes(job, now, is_start=not was_running)
-
-    def _follow_nodes(self, job: Job, now: int, *, is_start: bool) -> None:
-        """Let a job progress at the speed of its slowest node, once the seconds that a model adds have passed."""
-        table = self.capacity.table
-        first_pods = {name: uid for uid, name in reversed(job.nodes.items()) if name in table.index}
-        paces = [
-            pace_on(job.pods.get(uid, job.template), table.nodes[table.index[name]]) for name, uid in first_pods.items()
-        ]
-        job.row.done_s_rate *= min((pace.speed for pace in paces), default=1.0)
-        if is_start:
-            job.row.works_since = now + round(max((pace.added_s for pace in paces), default=0) * SECOND)
-
     def renew_quorums(self) -> None:
         """Let the next :meth:`sync` choose the quorums of waiting gangs again, if the nodes have changed."""
         if not self._choosing:
@@ -573,19 +549,18 @@ class JobStore:
             self._chosen_for = version
             self.dirty |= self._choosing
 
-    def follow_speeds(self) -> None:
-        """Let the next :meth:`sync` ask for the speeds of the running jobs again, if they change with time."""
-        run_times = self.capacity.table.run_times
-        if run_times is not None and run_times.changes_with_time:
-            self.dirty |= {row.job: None for row in self.rows if row.size}
+    def follow(self, executor: Executor, clock: Callable[[], int]) -> None:
+        """Take the progress of running jobs from what executes their pods."""
 
-    def _set_back(self, job: Job) -> None:
-        """Follow what an interrupted job has kept, as after a crash, until it runs again."""
-        if not (job.is_charged or job.curve) and job.pods and self.head_start_s is not None:
-            job.row.done_s = min(map(self.head_start_s, job.pods.values()))
-            job.saved_s = max(job.row.done_s, job.saved_s)
-        if job.nodes:
-            job.is_charged = False
+        def changed(uid: str) -> None:
+            if (job := self.by_pod.get(uid)) is None:
+                return
+            self.dirty[job] = None
+            if job.submitted:  # its progress is summed in its row, which needs the time of each change
+                self.sync(clock())
+
+        self.progress.executor = executor
+        executor.follow(changed)
 
     def hide(self, jobs: Iterable[Job], *, undo: bool = False) -> None:
         """Leave jobs out of the table, or ``undo`` that from the next :meth:`sync` on."""
@@ -637,8 +612,3 @@ def _replacement_key(pod: PodView) -> Hashable:
     if owner is None or owner.kind == "StatefulSet":
         return None
     return pod.namespace, owner.name, owner.uid, pod.plain_annotations.get(WORKLOAD_ANNOTATION), pod.index
-
-
-def service_rate(pod: PodView) -> float:
-    """Return a pod's GPUs, or its cores if it requests no GPU."""
-    return (pod.gpu.total_milli if pod.gpu is not None else pod.requests.get(CPU, 0)) / 1000

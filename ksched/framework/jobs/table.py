@@ -96,7 +96,7 @@ class JobTable:
         if name in TEXT_COLUMNS:
             names, codes = self.groups(name)
             return np.array(names, dtype=np.str_)[codes]
-        if name == "done_s" and self.has_speeds:
+        if name == "done_s":
             elapsed = np.maximum(self._now - read("works_since"), 0)
         else:
             elapsed = self._now - read("since")
@@ -152,13 +152,13 @@ class JobTable:
 
     @_Column
     def end_s(self) -> FloatArray:
-        """When it is expected to end at its present speed, which is now once it overruns; infinite if it waits."""
+        """When it is expected to end at its present speed: now once it overruns, infinite if it waits or stalls."""
         read = self.columns.read
         rates = read("done_s_rate")
         # Counting from the last change gives the same time in every plan, to the last bit.
         ends = np.divide(self.estimate_s - read("done_s"), rates, out=np.full(len(self), inf), where=rates > 0)
         ends += read("works_since") / SECOND
-        for row in np.flatnonzero(self.running & (rates == 0)).tolist():  # its pods are about to get their nodes
+        for row in np.flatnonzero(self.running & (read("ran_s_rate") == 0)).tolist():  # its pods are yet to get nodes
             ends[row] = self._now / SECOND + self.time_for(row, self.left_s[row])[self.nodes(row)].max(initial=0)
         return np.asarray(np.maximum(ends, self._now / SECOND))
 
@@ -257,13 +257,20 @@ class JobTable:
 
         The result is float64[rows, nodes], by default for all rows, or float64[nodes] for a single row. It is infinite
         where a job cannot run or has no estimate. A gang takes as long as on the slowest of its nodes.
+        On the nodes that a job has, it is the time until :attr:`end_s`.
         """
         if self.has_speeds:
             note_input("run times by node")
         numbers = np.arange(len(self))
         if rows is not None:
             numbers = numbers[np.asarray(rows)] if np.size(rows) else numbers[:0]
-        return self.time_for(numbers, self.left_s[numbers])
+        times = self.time_for(numbers, self.left_s[numbers])
+        by_row = np.atleast_2d(times)
+        numbers = np.atleast_1d(numbers)
+        for place in np.flatnonzero(self.running[numbers]).tolist():
+            row = numbers.item(place)
+            by_row[place, self.nodes(row)] = self.end_s[row] - self._now / SECOND
+        return times
 
     @property
     def has_speeds(self) -> bool:

@@ -12,10 +12,11 @@ _FIT = "NodeResourcesFit"
 def foresight(results: Results) -> dict[str, tuple[str, ...]]:
     """List the policies by what they knew of the future.
 
-    That is the "exact" run times, estimates "derived" from them, an exact "forecast" of a signal, or a "noisy" one.
+    That is the "exact" run times, estimates "derived" from them, the "outcomes" that the run-time model has read,
+    an exact "forecast" of a signal, or a "noisy" one.
     """
     readers = {}
-    for kind in ("exact", "derived", "forecast", "noisy"):
+    for kind in ("exact", "derived", "outcomes", "forecast", "noisy"):
         by_policy = runs_by_policy(results).items()
         if names := [name for name, runs in by_policy if any(kind in _foresight_of(run) for run in runs)]:
             readers[kind] = tuple(names)
@@ -24,6 +25,8 @@ def foresight(results: Results) -> dict[str, tuple[str, ...]]:
 
 def _foresight_of(run: Run) -> list[str]:
     kinds = [run.facts.get("foresight", "")]
+    if run.facts.get("outcomes_read"):
+        kinds.append("outcomes")
     if forecast := run.facts.get("forecast"):
         kinds.append("noisy" if forecast["error"] else "forecast")
     return kinds

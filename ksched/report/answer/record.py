@@ -425,7 +425,8 @@ class Assumptions:
     """What the runs took for granted.
 
     Attributes:
-        foresight: The policies that read the "exact" run times, estimates "derived" from them, or a "forecast".
+        foresight: The policies that read the "exact" run times, estimates "derived" from them, the "outcomes" of
+            jobs through the run-time model, or a "forecast".
         suspension_costs_s: What it cost to suspend a job that resumes, if some policy did.
         mismatches: Where the replay differs from the record.
         places_afresh: Whether the running pods of a cluster were all placed again.
@@ -459,7 +460,7 @@ class Assumptions:
         rollout: The rollout of new requests, if all workloads have the same.
         routing: Where kube-proxy sends a request, by each rule of the runs, if the question is traffic.
         traffic_units: What traffic is measured in, "bytes" or "requests", if the question is traffic.
-        columns_read: The own columns that each policy read, by "job" or "node".
+        columns_read: The own columns that each policy read, by "job" or "node"; under "model", the run-time model.
         power: What the power model assumed, if there is one.
         energy_period: The time that energy, its cost and its carbon cover, if the summary table has one of them.
         deciding_input: The input of the policies under study that chose the primary metric, as a noun.

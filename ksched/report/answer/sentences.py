@@ -82,6 +82,7 @@ _ENERGY_PERIODS = {
 _FORESIGHT = {
     "exact": "the exact run times",
     "derived": "estimates made from the true run times",
+    "outcomes": "the jobs' outcomes through the run-time model",
     "forecast": "the exact future of a signal",
     "noisy": "the future of a signal with the errors of the key `forecast`",
 }
@@ -468,8 +469,9 @@ def _failed_test(result: Difference) -> bool:
 
 def _qualified_result(answer: Answer, result: Difference, scope: str = "", values: str = "") -> str:
     """State a result. One that is not significant says so before its size can impress a reader."""
-    if result.policy in answer.assumptions.foresight.get("exact", ()):
-        scope = f"given {_FORESIGHT['exact']}, {scope}"
+    for kind in ("exact", "outcomes"):
+        if result.policy in answer.assumptions.foresight.get(kind, ()):
+            scope = f"given {_FORESIGHT[kind]}, {scope}"
     text = _result(answer, result, values) + _but(answer, result)
     if _failed_test(result):
         return f"{capitalised(caveat(result))}: {scope}{text}"
@@ -1199,7 +1201,8 @@ def _columns_read(by_policy: Mapping[str, Mapping[str, Sequence[str]]]) -> Itera
         parts = []
         for subject, headers in by_subject.items():
             noun = "column" if len(headers) == 1 else "columns"
-            parts.append(f"the {subject} {noun} {first_of(headers, _MAX_NAMED_COLUMNS)}")
+            kind = "run-time model" if subject == "model" else f"{subject} {noun}"
+            parts.append(f"the {kind} {first_of(headers, _MAX_NAMED_COLUMNS)}")
         readers.setdefault(" and ".join(parts), []).append(policy)
     if readers:
         yield "; ".join(f"{names(policies)} read {columns}" for columns, policies in readers.items()) + _NEEDED

@@ -47,13 +47,8 @@ class RackConsolidation:
                     return
 
         for row in np.flatnonzero(jobs.size >= jobs.min_size.clip(2)).tolist():
-            if len(set(rack[jobs.nodes(row)])) > 1 and _left_s(jobs, row) >= self._args.min_remaining_seconds:
+            if len(set(rack[jobs.nodes(row)])) > 1 and jobs.end_s[row] - plan.now_s >= self._args.min_remaining_seconds:
                 consolidate(row)
         while started := plan.fill(plan.order, count=1):
             if plan.sizes[started[0]] > 1 and not jobs.running[started[0]]:
                 consolidate(started[0])
-
-
-def _left_s(jobs: JobTable, row: int) -> float:
-    """Return a running job's expected remaining time on the slowest of its nodes."""
-    return float(jobs.time_for(row, jobs.left_s[row])[jobs.nodes(row)].max())

@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 
 from ksched.framework import JobPlan, JobTable
-from ksched.framework.jobs.store import service_rate
+from ksched.framework.jobs.progress import service_rate
 from ksched.tables import PodView
 from ksched.tables.arrays import FloatArray
 

@@ -81,3 +81,18 @@ def test_an_invalid_metrics_address_is_refused(cli: Cli, command: str) -> None:
 )
 def test_arguments_and_signals_are_checked_first(cli: Cli, command: str, options: list[str], message: str) -> None:
     assert cli(command, "--kubeconfig", "kubeconfig", "--policy", "CleanestNode", *options).complains(message)
+
+
+@pytest.mark.parametrize(
+    ("command", "hook"),
+    [
+        ("scheduler", "score(self, cycle, pod, nodes)"),
+        ("scheduler", "plan_jobs(self, plan, jobs, nodes)"),
+        ("extender", "score(self, cycle, pod, nodes)"),
+    ],
+)
+def test_a_policy_that_reads_the_run_time_model_is_refused(cli, tmp_path, command, hook):
+    (tmp_path / "warm.py").write_text(
+        f"class Warm:\n    name = 'Warm'\n    def {hook}:\n        return nodes.model.warm\n"
+    )
+    assert cli(command, "--policy", "warm.py").complains("nodes.model", "only a replay has one")

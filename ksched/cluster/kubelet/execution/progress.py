@@ -93,6 +93,8 @@ class WorkProgress:
         self.on_service_started: Callable[[Pod], object] = lambda pod: None
         self.on_service_stopped: Callable[[str], object] = lambda uid: None
         """These are told of each execution of a process that runs until it is deleted."""
+        self.on_changed: list[Callable[[str], object]] = []
+        """Called with the uid of a pod whose process has started or stopped."""
         self.as_work: Callable[[Pod, int], int] = lambda pod, duration_ns: duration_ns
         """Converts a checkpoint interval or an overhead to the clock of a pod on its node."""
         self._kernel = kernel
@@ -118,6 +120,7 @@ class WorkProgress:
         run = self._runs[uid] = _Run(pod, work, since, 0, None, 0, self.is_current(uid))
         if run_ns is None:
             self.on_service_started(pod)
+            self._notify(uid)
             return None
         if run.was_current:
             if work in self._latest:  # its predecessor still runs on an unreachable node
@@ -127,7 +130,17 @@ class WorkProgress:
         overhead = self._resume_overheads.pop(work, self._restart(pod)) if run.done else self.start_overhead
         run.restart = self.as_work(pod, overhead)
         run.left = run_ns - run.done + run.restart
+        self._notify(uid)
         return run.left
+
+    def done(self, uid: str) -> int | None:
+        """Return a pod's work so far, with its :meth:`head_start` (ns); None unless its process has started."""
+        run = self._runs.get(uid)
+        return None if run is None else run.done - run.restart + self._elapsed(run)
+
+    def is_interrupted(self, uid: str) -> bool:
+        """Test whether a pod's process has stopped before its work was done."""
+        return self._runs[uid].until is not None and not self.is_done(uid)
 
     def head_start(self, pod: Pod, work: Work) -> int:
         """Return the saved work that a pod begins with, less the overhead of its start (ns)."""
@@ -146,6 +159,11 @@ class WorkProgress:
             run.until, run.stopped_ns = self._clock(uid), self._kernel.now
             if run.left is None:
                 self.on_service_stopped(uid)
+            self._notify(uid)
+
+    def _notify(self, uid: str) -> None:
+        for listener in self.on_changed:
+            listener(uid)
 
     def is_executing(self, uid: str) -> bool:
         """Test whether a pod's process is working toward its end."""

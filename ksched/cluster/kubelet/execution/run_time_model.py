@@ -8,6 +8,7 @@ from typing import Any, Protocol, TypeVar
 from ksched.cluster.kubelet.runtime.cri import RuntimeContainer
 from ksched.errors import InputError, KschedError
 from ksched.framework.configure.model_kinds import RUN_TIME_MODEL
+from ksched.framework.diagnostics.plugin_values import PluginValues, Scalar
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
 from ksched.objects.gpu import node_devices
@@ -29,10 +30,11 @@ T = TypeVar("T")
 class RunningPod(PodView):
     """A running pod's policy view and current usage."""
 
-    __slots__ = ("containers", "devices", "was_asked")
+    __slots__ = ("_records", "containers", "devices", "was_asked")
 
-    def __init__(self, pod: Pod) -> None:
+    def __init__(self, pod: Pod, records: PluginValues | None = None) -> None:
         super().__init__(pod)
+        self._records = records
         self.containers: list[RuntimeContainer] = []
         """The running containers."""
         self.devices = frozenset(self.device_indices)
@@ -44,6 +46,17 @@ class RunningPod(PodView):
         """Return current ``cpu`` (millicores) or ``memory`` (bytes) usage; for other resources, the request."""
         self.was_asked = True
         return self._demand(resource)
+
+    def record(self, /, **values: Scalar) -> None:
+        """Write values to the pod's row of the result table ``pods``, as further columns. The last one counts.
+
+        The copy of the model that policies ask records nothing.
+
+        Raises:
+            PluginError: A value is not a number, a bool or text.
+        """
+        if self._records is not None:
+            self._records.add(None, self.uid, values)
 
     def _demand(self, resource: str) -> int:
         if resource not in (CPU, MEMORY):
@@ -130,7 +143,8 @@ class RunTimeModel(Protocol):
     """The class that ``run_time.model`` names. It needs at least one of the first three methods.
 
     Those are questions, and change nothing: a policy may ask them about any node, before the pod has started. State
-    changes in the hooks ``pod_started`` and ``pod_ended``. Each run has its own instance.
+    changes in the hooks ``pod_started`` and ``pod_ended``. Each run has its own instance, and its policy asks
+    a copy of that.
     """
 
     def speed(self, pod: RunningPod, node: Machine, neighbours: Sequence[RunningPod]) -> float:

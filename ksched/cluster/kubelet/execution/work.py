@@ -23,7 +23,8 @@ from ksched.cluster.kubelet.execution.run_time_model import (
 )
 from ksched.cluster.kubelet.execution.usage import Usage
 from ksched.cluster.kubelet.runtime.cri import RuntimeContainer
-from ksched.cluster.priorities import DELIVERY, END, PACE
+from ksched.cluster.priorities import DELIVERY, END, PACE, PACE_AFTER_ENDS
+from ksched.framework.diagnostics.plugin_values import PluginValues
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
 from ksched.objects.resources import CPU
@@ -116,13 +117,13 @@ class Work:
         self._full_speed = full_speed
         self._own = own
         self._has_hooks = has_hooks(own)
-        self.hook_calls = 0
-        """How often the model was told of a start or an end."""
-        self.on_changed_model: list[Callable[[], object]] = []
-        """Called when a hook has changed the speeds of running pods."""
+        self.on_hook: list[Callable[[str, RunningPod, Machine], object]] = []
+        """Called with the name and the arguments of each hook that the model has had."""
+        self.records: PluginValues | None = None
+        """Takes what the model records about pods."""
+        self.is_steady = False
+        """Whether a pod begins at once, and keeps the speed that its node has for it."""
         self._asking_all: Timer | None = None
-        self._added_s: dict[str, float] = {}
-        """By uid, what the model has added to the start of each pod."""
         self._shares_cpu = shares_cpu
         self._usage: Usage | None = None
         self._job_models = job_models
@@ -130,6 +131,10 @@ class Work:
         self.on_stop: list[Callable[[Ran], object]] = []
         self.on_speed: list[Callable[[PodView, str, float], object]] = []
         """Called with a pod, its node and its speed, whenever that has been computed."""
+        self.on_pace: list[Callable[[str], object]] = []
+        """Called with the uid of a pod whose :meth:`pace` has changed."""
+        self.on_signal: list[Callable[[], object]] = []
+        """Called when a signal changes on which the speed of a running pod rests."""
         self.input_ready_ns: Callable[[PodView, str], int] | None = None
         """Returns when the data from a pod's predecessors is on a node."""
         self._kernel = kernel
@@ -157,7 +162,7 @@ class Work:
         run = self._runs.get(uid)
         is_start = run is None
         if run is None:
-            view = RunningPod(pod)
+            view = RunningPod(pod, self.records)
             added = 0
             if uid not in self._stopped:  # a restarted container has its data
                 added = self._added_ns(view, node)
@@ -170,9 +175,9 @@ class Work:
         run.settle(now)
         run.processes[container] = _Process(None if run_ns is None else run.clock + run_ns * UNIT, then)
         run.view.containers.append(container)
-        self._schedule_update(node)
+        self._schedule_update(node, PACE)
         if is_start and self._has_hooks:
-            self._tell("pod_started", run)
+            self._tell("pod_started", run, PACE)
 
     def _added_ns(self, pod: RunningPod, node: str) -> int:
         """Return the time before a pod's work begins: the wait for its input, and then what the model adds."""
@@ -180,26 +185,20 @@ class Work:
         if self.input_ready_ns is not None:
             added = max(self.input_ready_ns(pod, node) - self._kernel.now, 0)
         if self._own is not None:
-            seconds = self._added_s[pod.uid] = added_seconds(self._own, pod, self._machine(node, [pod]))
-            added += round(seconds * SECOND)
+            added += round(added_seconds(self._own, pod, self._machine(node, [pod])) * SECOND)
         return added
 
-    def added_s(self, uid: str) -> float | None:
-        """Return the seconds that the model has added to a pod's start; None if the pod has not started."""
-        return self._added_s.get(uid)
+    def _tell(self, hook: str, run: _Run, priority: int) -> None:
+        machine = self._machine(run.node, [other.view for other in self._on_node[run.node].values()])
+        if tell(self._own, hook, run.view, machine) and self._asking_all is None:
+            self._asking_all = self._kernel.call_later(0, self._ask_all_again, priority, priority=priority)
+        for listener in self.on_hook:
+            listener(hook, run.view, machine)
 
-    def _tell(self, hook: str, run: _Run) -> None:
-        self.hook_calls += 1
-        pods = [other.view for other in self._on_node[run.node].values()]
-        if tell(self._own, hook, run.view, self._machine(run.node, pods)) and self._asking_all is None:
-            self._asking_all = self._kernel.call_later(0, self._ask_all_again, priority=PACE)
-
-    def _ask_all_again(self) -> None:
+    def _ask_all_again(self, priority: int) -> None:
         self._asking_all = None
         for node in self._on_node:
-            self._expire(node)
-        for listener in self.on_changed_model:
-            listener()
+            self._expire(node, priority)
 
     def stop(self, container: RuntimeContainer) -> None:
         """Stop the process's work, if it is running."""
@@ -212,7 +211,7 @@ class Work:
             self._notify(run)
         del run.processes[container]
         run.view.containers.remove(container)
-        self._schedule_update(run.node)
+        self._schedule_update(run.node, PACE_AFTER_ENDS)
         if run.processes:
             return
         del self._runs[uid]
@@ -223,7 +222,7 @@ class Work:
             self._job_speeds.pop(run.gang, None)
             self._keep_step(run.gang)
         if self._has_hooks:
-            self._tell("pod_ended", run)
+            self._tell("pod_ended", run, PACE_AFTER_ENDS)
 
     def at_full_speed(self, pod: Pod, duration_ns: int) -> int:
         """Return the work that a pod does on its node in a duration that a user gave, as between checkpoints."""
@@ -254,7 +253,7 @@ class Work:
     def use_changed(self, node: str) -> None:
         """Recompute speeds after a usage change on the node."""
         if (self._reads_use or self._shares_cpu) and self._on_node.get(node):
-            self._schedule_update(node)
+            self._schedule_update(node, PACE)
 
     def done(self, uid: str) -> int:
         """Return the work a pod has done since its first start (ns)."""
@@ -263,6 +262,13 @@ class Work:
             return _ns(self._stopped.get(uid, 0))
         run.settle(self._kernel.now)
         return _ns(run.clock)
+
+    def pace(self, uid: str) -> tuple[float, int] | None:
+        """Return a pod's speed, and the time from which it works at it (ns); None unless it runs and has a speed."""
+        run = self._runs.get(uid)
+        if run is None or run.pace is None:
+            return None
+        return run.pace / UNIT, max(run.since, self._kernel.now)
 
     def is_stalled(self, uid: str) -> bool:
         """Return whether a pod has the speed 0, and no signal will change that the model has read."""
@@ -277,15 +283,14 @@ class Work:
     def forget(self, uid: str) -> None:
         """Drop a deleted pod."""
         self._stopped.pop(uid, None)
-        self._added_s.pop(uid, None)
 
     # -- speeds -----------------------------------------------------------------------------------------------
 
-    def _schedule_update(self, node: str) -> None:
-        """Schedule one speed update at the end of this instant."""
+    def _schedule_update(self, node: str, priority: int) -> None:
+        """Schedule one speed update for the changes of this instant."""
         due = self._due.get(node)
         if due is None or not due.pending:
-            self._due[node] = self._kernel.call_later(0, self._update_speeds, node, priority=PACE)
+            self._due[node] = self._kernel.call_later(0, self._update_speeds, node, priority=priority)
 
     def _update_speeds(self, node: str) -> None:
         del self._due[node]
@@ -327,15 +332,17 @@ class Work:
 
     def _signal_changed(self, node: str) -> None:
         del self._expiries[node]
-        self._expire(node)
+        self._expire(node, PACE_AFTER_ENDS)
+        for listener in self.on_signal:
+            listener()
 
-    def _expire(self, node: str) -> None:
+    def _expire(self, node: str, priority: int) -> None:
         """Drop the speeds on a node, since the model would now give others."""
         for run in self._on_node[node].values():
             self._end_period(run)
             if run.gang is not None:
                 self._job_speeds.pop(run.gang, None)
-        self._schedule_update(node)
+        self._schedule_update(node, priority)
 
     def _speed_alone(self, run: _Run) -> float:
         if run.alone is None:
@@ -386,6 +393,8 @@ class Work:
         if is_new:
             run.settle(now)
             run.pace = pace
+            for follower in self.on_pace:
+                follower(run.view.uid)
         for listener in self.on_speed:
             listener(run.view, run.node, pace / UNIT)
         for container, process in run.processes.items():

@@ -15,9 +15,10 @@ import pyarrow as pa
 from ksched.framework.jobs.capacity import Placement
 from ksched.framework.jobs.columns import NEVER, Row
 from ksched.framework.jobs.planner import JobPlanner
+from ksched.framework.jobs.progress import service_rate
 from ksched.framework.jobs.room import Kind
 from ksched.framework.jobs.states import RUNNING
-from ksched.framework.jobs.store import Job, service_rate
+from ksched.framework.jobs.store import Job
 from ksched.objects.wellknown import DEADLINE, ESTIMATED_RUN, REQUESTED_RUN
 from ksched.runs.direct.loop.placement import add_to_table
 from ksched.runs.direct.loop.table_jobs import TableJobs, TablePod

@@ -275,19 +275,24 @@ class Harmless:
         return self.counts[key] + len(self.sets[key]) + self.loads[key].sum() + self.slow(key)
 
 
-@pytest.mark.parametrize("has_hooks", [False, True])
-def test_lookups_in_a_defaultdict_and_cached_functions_are_no_change(has_hooks):
+def test_lookups_in_a_defaultdict_and_cached_functions_are_no_change():
     model = Harmless()
-    check = PurityCheck(model, has_hooks=has_hooks)
-    assert check.around(lambda: model.ask("bb"), 1) == 2
+    check = PurityCheck(model)
+    check.note_questions(1)
+    assert model.ask("bb") == 2
+    check.verify()
+    check.note_questions(1)
+    model.loads["bb"].fill(1)
     with pytest.raises(InputError, match=r"self\.loads"):
-        check.around(lambda: model.loads["bb"].fill(1), 1)
+        check.verify()
 
 
 def test_a_late_change_of_a_large_variable_is_found_at_the_end():
     model = ColdStarts()
     model.last_used = dict.fromkeys(range(60_000), 0.0)
-    check = PurityCheck(model, has_hooks=False)
-    check.around(lambda: model.last_used.update({5: 1.0}), 1)
+    check = PurityCheck(model)
+    for _ in range(3):
+        check.note_questions(1)
+    model.last_used[5] = 1.0
     with pytest.raises(InputError, match=r"self\.last_used"):
-        check.finish()
+        check.verify()

@@ -107,7 +107,7 @@ def test_the_default_normaliser_is_upstreams_integer_arithmetic(raw: list[int], 
 
 
 WRONG = [
-    ("a list", lambda n: [1] * n, r"score returned list, expected int64\[3\]"),
+    ("a list of texts", lambda n: ["1"] * n, r"score returned list, expected int64\[3\]"),
     ("nothing", lambda n: None, "score returned NoneType"),
     ("another length", lambda n: np.ones(n + 1), r"score returned float64\[4\], expected int64\[3\]"),
     ("one number", lambda n: np.int64(3), "score returned int64"),
