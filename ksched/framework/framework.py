@@ -20,6 +20,7 @@ from ksched.framework.binding_cycle import BindingCycle, failure
 from ksched.framework.configure.profile import Profile
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide import selection
+from ksched.framework.decide.best_nodes import best
 from ksched.framework.decide.cached import Algorithm, CachedEvaluation
 from ksched.framework.decide.effects import EffectCounter
 from ksched.framework.decide.evaluation import (
@@ -32,7 +33,7 @@ from ksched.framework.decide.evaluation import (
     counts_of,
 )
 from ksched.framework.decide.invoke import ignoring_division_by_zero
-from ksched.framework.decide.plain import Evaluation, PlainEvaluation, best
+from ksched.framework.decide.plain import Evaluation, PlainEvaluation
 from ksched.framework.decide.selection import NodeOrder, TieBreak
 from ksched.framework.decide.signatures import SignatureCache
 from ksched.framework.decide.templates import Templates, WithRoom
@@ -289,7 +290,7 @@ class Framework(BindingCycle):
             return Rejected(evaluation, filtered, nominated)
 
         scored = self._score(evaluation, filtered)
-        tied = best(scored.totals)
+        tied = best(scored)
         row = self.break_tie(scored.rows, evaluation.cycle, tied)
         return Placed(evaluation, row, scored, tied, _nodes_by_verdict(filtered, nominated), filtered)
 
@@ -335,7 +336,7 @@ class Framework(BindingCycle):
             if not filtered.count:
                 return None
             scored = self._score(evaluation, filtered)
-        tied = best(scored.totals)
+        tied = best(scored)
         row = self.break_tie(scored.rows, cycle, tied)
         if self.effects is not None:
             self.effects.note_effects(Placed(evaluation, row, scored, tied))

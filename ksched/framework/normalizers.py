@@ -32,7 +32,7 @@ class DefaultNormalizer:
     """Scale by the maximum to 0..100, optionally reversed (upstream: helper.DefaultNormalizeScore).
 
     Integer arithmetic truncates as Go's does, so the scheduler passes a user's scores as floats. If the maximum is 0
-    all rows get 0, or 100 when reversed.
+    all rows get 0, or 100 when reversed. Negative scores are refused.
     """
 
     def __init__(self, *, reverse: bool = False) -> None:
@@ -45,9 +45,7 @@ class DefaultNormalizer:
 
     def apply(self, raw: Raw, inputs: Any) -> Raw:
         """Return ``100 * raw // max`` (``/`` for floats) or 100 minus that."""
-        if inputs == 0:
-            return np.full(len(raw), MAX_NODE_SCORE) if self.reverse else raw
-        scaled = _scaled(raw, inputs)
+        scaled = raw if inputs == 0 else _scaled(raw, inputs)
         return MAX_NODE_SCORE - scaled if self.reverse else scaled
 
 

@@ -2,20 +2,31 @@
 
 Built-in scores are integers from 0 to 100, as in kube-scheduler. A user's scores are floats, and have any range if
 there is no other score to be weighed against.
+Points may be rounded, and ``decide/best_nodes.py`` keeps that from making ties.
 """
 
 from __future__ import annotations
 
+import math
 import sys
 from dataclasses import dataclass
+from typing import Any
 
 import numpy as np
 
-from ksched.framework.normalizers import MAX_NODE_SCORE, DefaultNormalizer, MinMaxNormalizer, Normalizer
+from ksched.framework.normalizers import (
+    MAX_NODE_SCORE,
+    BestOnlyNormalizer,
+    DefaultNormalizer,
+    MinMaxNormalizer,
+    Normalizer,
+)
 from ksched.tables.arrays import AnyArray
 
 _DIVIDING = (DefaultNormalizer, MinMaxNormalizer)
 """These divide integers as Go does."""
+_MAX_EXACT = 2**53
+"""Up to this magnitude, every integer is a float."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,27 +67,55 @@ class ScoreScale:
         is_valid: bool = scores.item(scores.argmin()) >= self.lowest and scores.item(scores.argmax()) <= self.highest
         return is_valid
 
-    def normalizer_input(self, normalizer: Normalizer, raw: AnyArray) -> AnyArray:
-        """Return raw scores in a type that a declared normaliser does not truncate, unless the scale does."""
+    def normalize(self, normalizer: Normalizer, raw: AnyArray, inputs: Any) -> AnyArray:
+        """Apply a declared normaliser, in a type that it does not truncate unless the scale does."""
         if self.is_integer or not isinstance(normalizer, _DIVIDING):
-            return raw
-        return raw.astype(np.float64, copy=False)
+            return normalizer.apply(raw, inputs)
+        if type(normalizer) is MinMaxNormalizer and (inputs[0] < -_MAX_EXACT or inputs[1] > _MAX_EXACT):
+            raw, inputs = _near_zero(raw, *inputs)
+        return normalizer.apply(raw if raw.dtype.kind == "f" else raw.astype(np.float64), inputs)
+
+    def may_round(self, normalizer: Normalizer | None) -> bool:
+        """Return whether scores that are meant to differ can get the same weighted points."""
+        return not self.is_integer and type(normalizer) is not BestOnlyNormalizer
 
     def points(self, scores: AnyArray) -> AnyArray:
         """Convert valid scores to points: int64 or float64."""
         if self.is_integer:
             return scores.astype(np.int64, copy=False)
+        points = scores.astype(np.float64, copy=False)
         if not self.total_bound or scores.dtype.kind != "f":
-            return scores.astype(np.float64, copy=False)
+            return points
         # Round to the last bit that the largest total can hold. Every sum of weighted points is then exact, so ties do
         # not depend on the order of the additions, which differs between the caches.
-        return (scores + self.total_bound) - self.total_bound
+        return (points + self.total_bound) - self.total_bound
 
     def point(self, score: float) -> float:
         """Return :meth:`points` for one score."""
         if self.is_integer:
             return int(score)
-        return (score + self.total_bound) - self.total_bound
+        return (float(score) + self.total_bound) - self.total_bound
+
+
+def _near_zero(raw: AnyArray, low: float, high: float) -> tuple[AnyArray, tuple[float, float]]:
+    """Move large scores and their bounds to where floats can hold their differences."""
+    if raw.dtype.kind != "f":
+        # The difference of two int64 may wrap around, and is then right as uint64.
+        return (raw - low).view(np.uint64), (0, high - low)
+    if math.isinf(high - low):
+        return raw / 2, (low / 2, high / 2)
+    return raw, (low, high)
+
+
+def exact_order(normalizer: Normalizer | None, raw: AnyArray) -> AnyArray | None:
+    """Return numbers in the order that a normaliser gives to raw scores; None if only its results can tell."""
+    if type(normalizer) is MinMaxNormalizer:
+        return raw
+    if type(normalizer) is not DefaultNormalizer:
+        return None
+    if not normalizer.reverse:
+        return raw
+    return -raw if raw.dtype.kind == "f" else ~raw  # negating an integer may overflow
 
 
 INTEGER_SCALE = ScoreScale(is_integer=True)

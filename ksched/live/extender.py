@@ -28,6 +28,7 @@ from ksched.errors import KschedError
 from ksched.framework import Framework
 from ksched.framework.cache import node_table
 from ksched.framework.configure.profile import Profile
+from ksched.framework.decide.best_nodes import best
 from ksched.framework.decide.evaluation import Filtered
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.plain import Evaluation
@@ -361,16 +362,16 @@ def _scores(call: _Call, rows: IntArray) -> dict[str, int]:
     """Return the priorities of some feasible nodes, in the order of the table."""
     scored = call.evaluation.score(Filtered.of(rows, np.full(len(rows), PASSES, dtype=np.int32)))
     names = [call.framework.table.node_names[row] for row in scored.rows.tolist()]
-    return dict(zip(names, ranked(scored.totals).tolist(), strict=True))
+    return dict(zip(names, ranked(scored.totals, best(scored)).tolist(), strict=True))
 
 
-def ranked(totals: AnyArray) -> Int64Array:
+def ranked(totals: AnyArray, best_places: IntArray) -> Int64Array:
     """Convert totals to priorities: 10 for the best alone, 0 to 9 for the others by their distance from it."""
-    is_best = totals == totals.max()
     # Scaled down by a power of two, so that an only score of any range cannot overflow below.
     lead = totals / _HEADROOM - totals.min() / _HEADROOM
-    others = lead * (MAX_PRIORITY - 1) // (lead.max() or 1)
-    return np.where(is_best, MAX_PRIORITY, others).astype(np.int64)
+    priorities: Int64Array = (lead * (MAX_PRIORITY - 1) // (lead.max() or 1)).astype(np.int64)
+    priorities[best_places] = MAX_PRIORITY
+    return priorities
 
 
 def caller(profile: Profile, url: str, *, by_name: bool, kubeconfig: Path | None = None) -> dict[str, Any]:

@@ -16,6 +16,7 @@ import numpy as np
 
 from ksched.common.accounting.names import FILTER_EFFECTS, SCORE_EFFECTS, TIE_BREAK
 from ksched.framework.cycle import Cycle, first_tie_break
+from ksched.framework.decide.best_nodes import best
 from ksched.framework.decide.evaluation import (
     DecidingPlugins,
     Filtered,
@@ -25,7 +26,7 @@ from ksched.framework.decide.evaluation import (
     Rejected,
     Scored,
 )
-from ksched.framework.decide.plain import Evaluation, best
+from ksched.framework.decide.plain import Evaluation
 from ksched.framework.decide.verdicts import PASSES, Verdict
 from ksched.framework.status import Status
 from ksched.tables import PodView
@@ -88,7 +89,7 @@ class EffectCounter:
             self.idle_filters.difference_update(self._first_to_reject(choice))
         if self.idle_scores and isinstance(choice, Placed):
             for part in choice.scored.parts:
-                if part.name in self.idle_scores and part.constant is None and _decides(part, choice.scored):
+                if part.name in self.idle_scores and part.constant is None and _decides(part, choice):
                     self.idle_scores.remove(part.name)
 
     def _first_to_reject(self, choice: Placed | Rejected) -> Iterable[str]:
@@ -111,7 +112,7 @@ class EffectCounter:
         if choice.filtered is not None:
             self._count_filters(evaluation, choice.filtered)
         if isinstance(choice, Placed):
-            self._count_scores(choice.scored, choice.row)
+            self._count_scores(choice)
 
     def _count_refusal(self, cycle: Cycle, status: Status) -> None:
         """Count a decision in which PreFilter rejected the pod."""
@@ -134,13 +135,13 @@ class EffectCounter:
     def _rejections(self, nodes_by_verdict: Mapping[int, int]) -> list[Verdict]:
         return [self._verdicts[number] for number, nodes in nodes_by_verdict.items() if nodes and number != PASSES]
 
-    def _count_scores(self, scored: Scored, row: int) -> None:
-        """Count each score's part in the choice of the node in ``row``."""
+    def _count_scores(self, choice: Placed) -> None:
+        """Count each score's part in the choice of a node."""
+        scored = choice.scored
         if len(scored.rows) < 2:
             return
         self._choices += 1
-        chosen = int(scored.rows.searchsorted(row))
-        if np.count_nonzero(scored.totals == scored.totals[chosen]) > 1:
+        if len(choice.best) > 1:
             self._counts[TIE_BREAK, "decided"] += 1
         parts = {part.name: part for part in scored.parts}
         for name in self._scores:
@@ -148,7 +149,7 @@ class EffectCounter:
             if part is None or part.constant is not None:  # it skipped the pod, or its raw scores are all equal
                 self._counts[name, "tied"] += 1
                 continue
-            self._counts.update((name, effect) for effect in _effects(part, scored, chosen))
+            self._counts.update((name, effect) for effect in _effects(part, choice))
 
     def rows(self) -> Iterator[dict[str, Any]]:
         """Yield the counts of each filter, of each score and of the tie-break."""
@@ -163,19 +164,23 @@ class EffectCounter:
         return {"plugin": plugin, "point": point, "decisions": decisions, **counts}
 
 
-def _effects(part: PluginScores, scored: Scored, chosen: int) -> Iterator[str]:
-    points = part.of(scored.rows)
-    highest = points.max()
-    if points.min() == highest:
+def _effects(part: PluginScores, choice: Placed) -> Iterator[str]:
+    rows = choice.scored.rows
+    scores = part.exact(rows) if part.is_rounded else part.of(rows)
+    if scores.min() == scores.max():
         yield "tied"
-    elif _decides(part, scored):
+    elif _decides(part, choice):
         yield "decided"
-    if points[chosen] < highest:
+    points = part.of(rows)
+    if points[rows.searchsorted(choice.row)] < points.max():
         yield "outvoted"
 
 
-def _decides(part: PluginScores, scored: Scored) -> bool:
+def _decides(part: PluginScores, choice: Placed) -> bool:
     """Return whether, without this score, a node that lost could have won."""
-    others = scored.totals - part.weight * part.of(scored.rows)
-    totals = scored.totals[best(others)]
-    return bool(totals.item(totals.argmin()) < scored.totals.item(scored.totals.argmax()))
+    scored = choice.scored
+    totals = scored.totals - part.weight * part.of(scored.rows)
+    others = [other for other in scored.parts if other is not part]
+    has_lost = np.ones(len(totals), dtype=np.bool_)
+    has_lost[choice.best] = False
+    return bool(has_lost[best(Scored(scored.rows, totals, others))].any())

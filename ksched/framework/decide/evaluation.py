@@ -163,6 +163,13 @@ class PluginScores(Protocol):
     def of_few(self, rows: list[int]) -> Iterable[float]:
         """Return the scores of some feasible ``rows`` of the table, to be consumed before the next evaluation."""
 
+    @property
+    def is_rounded(self) -> bool:
+        """Whether nodes with the same weighted score may differ in :meth:`exact`."""
+
+    def exact(self, rows: IntArray) -> AnyArray:
+        """Return numbers that order some feasible ``rows`` as the plugin does, without rounding. Higher is better."""
+
 
 class ZeroScores(NamedTuple):
     """:class:`PluginScores` of a plugin that skips the pod without having a PreScore."""
@@ -170,12 +177,16 @@ class ZeroScores(NamedTuple):
     name: str
     weight: int
     constant: int = 0
+    is_rounded: bool = False
 
     def of(self, rows: IntArray) -> AnyArray:
         return np.zeros(len(rows), dtype=np.int64)
 
     def of_few(self, rows: list[int]) -> Iterable[float]:
         return [0] * len(rows)
+
+    def exact(self, rows: IntArray) -> AnyArray:
+        return self.of(rows)
 
 
 class ScoresOfRows(NamedTuple):
@@ -185,6 +196,8 @@ class ScoresOfRows(NamedTuple):
     weight: int
     rows: IntArray
     scores: AnyArray
+    unrounded: AnyArray | None = None
+    """What :meth:`exact` selects from; None if the weighted ``scores`` have lost nothing."""
     constant: None = None
     """Always None; mirrors ``constant`` of :class:`~.score_part.ScorePart`."""
 
@@ -194,6 +207,14 @@ class ScoresOfRows(NamedTuple):
 
     def of_few(self, rows: list[int]) -> Iterable[float]:
         return map(self.scores.item, self.rows.searchsorted(rows).tolist())
+
+    @property
+    def is_rounded(self) -> bool:
+        return self.unrounded is not None
+
+    def exact(self, rows: IntArray) -> AnyArray:
+        values = self.scores if self.unrounded is None else self.unrounded
+        return values.take(self.rows.searchsorted(rows))
 
 
 @dataclass(slots=True)
@@ -216,7 +237,7 @@ class Placed:
     row: int
     scored: Scored
     best: NodeRows
-    """The positions in ``scored`` of the highest total."""
+    """The positions in ``scored`` of the best nodes."""
     nodes_by_verdict: Mapping[int, int] | None = None
     """The number of evaluated nodes per verdict; None unless the decision is to be explained."""
     filtered: Filtered | None = None

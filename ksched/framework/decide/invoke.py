@@ -11,9 +11,9 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.errors import PluginError
-from ksched.framework.decide.masked_scores import marked, masked_points
+from ksched.framework.decide.masked_scores import marked, masked_points, remasked
 from ksched.framework.diagnostics.mistakes import line_of, wrong_answer
-from ksched.framework.normalizers import MAX_NODE_SCORE, BestOnlyNormalizer
+from ksched.framework.normalizers import MAX_NODE_SCORE, BestOnlyNormalizer, DefaultNormalizer
 from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import NodeView
 
@@ -54,22 +54,56 @@ class _IgnoreDivision:
 
 ignoring_division_by_zero = _IgnoreDivision()
 _ROUNDING_ERROR = 1e-9
+_MAX_INT64 = np.iinfo(np.int64).max
 
 
 def raw_scores(plugin: PluginRecord, scores: Any, n: int, method: str = "score") -> Raw:
-    """Validate a Score or NormalizeScore result and return it as int64[n] or float64[n]."""
+    """Validate a Score or NormalizeScore result and return it as int64[n] or float64[n].
+
+    Scores that neither type can hold keep their own, which is uint64 or longdouble.
+    """
     if type(scores) is list and all(isinstance(score, Real) for score in scores):
         scores = np.array(scores)
     if not isinstance(scores, np.ndarray) or scores.shape != (n,) or scores.dtype.kind not in "iuf":
         expected = f"int64[{n}] or float64[{n}]"
-        raise wrong_answer(plugin, method, scores, expected, "return one number per row of the nodes given")
+        hint = "return one number per row of the nodes given"
+        if getattr(scores, "dtype", None) == np.object_:
+            hint += ". NumPy holds integers beyond 64 bits as objects: use smaller factors, or subtract a constant"
+        raise wrong_answer(plugin, method, scores, expected, hint)
     if hasattr(scores, "mask"):
         return _unmasked(plugin, scores, method)
-    return scores.astype(np.float64 if scores.dtype.kind == "f" else np.int64, copy=False)
+    kind = scores.dtype.kind
+    if kind == "f":
+        return scores if scores.itemsize >= 8 else scores.astype(np.float64)
+    if kind == "u" and _exceeds_int64(scores):
+        return scores
+    return scores.astype(np.int64, copy=False)
+
+
+def _exceeds_int64(scores: Any) -> bool:
+    return bool((scores > _MAX_INT64).any())
+
+
+def common_type(plugin: PluginRecord, first: Raw, second: Raw) -> np.dtype[Any]:
+    """Return a type that holds the raw scores of two calls exactly. Raise PluginError if there is none."""
+    common = np.result_type(first, second)
+    if first.dtype.kind != "f" and second.dtype.kind != "f" and min(first.min(), second.min()) >= 0:
+        common = np.dtype(np.uint64)
+    for scores in (first, second):
+        if scores.dtype.kind != "f" and scores.astype(common).tolist() != scores.tolist():
+            raise PluginError(
+                f"plugin {plugin.name}: score returns {first.dtype} for some nodes and {second.dtype} for others, "
+                f"and no type holds both exactly{line_of(plugin.cls, 'score')}",
+                hint="return the same dtype in every call, or different scores would tie",
+            )
+    return common
 
 
 def _unmasked(plugin: PluginRecord, scores: Any, method: str) -> Raw:
     """Convert a masked array to a plain one. The mask of scores that are still to be normalised can be restored."""
+    if scores.dtype.kind == "u" and _exceeds_int64(scores.compressed()):
+        hint = "subtract a constant, so that the scores fit into int64"
+        raise wrong_answer(plugin, method, scores, "masked integers below 2**63", hint)
     is_normalised = plugin.normalizer is not None or "normalize_score" in plugin.hooks
     if method != "score" or not is_normalised:
         return masked_points(scores, plugin.scale)
@@ -82,7 +116,24 @@ def checked_points(plugin: PluginRecord, scores: Raw, raw: Raw, nodes: NodeView)
     scale = plugin.scale
     if len(scores) and not scale.contains(scores):
         check_bounds(plugin, scores, raw, nodes)
+    if type(plugin.normalizer) is DefaultNormalizer and not scale.is_integer:
+        _refuse_negative(plugin, raw, nodes)
     return scale.points(scores)
+
+
+def _refuse_negative(plugin: PluginRecord, raw: Raw, nodes: NodeView) -> None:
+    """Raise PluginError for a negative score that is too small beside the maximum to leave the range of points."""
+    if not len(raw) or raw.item(raw.argmin()) >= 0:
+        return
+    is_negative = remasked(raw).filled(0) < 0
+    if is_negative.any():
+        place = int(is_negative.argmax())
+        raise PluginError(
+            f"plugin {plugin.name}: score of node {nodes.names[place]} is {raw[place]}, "
+            f"expected 0 or more{line_of(plugin.cls, 'score')}",
+            hint="DefaultNormalizer takes non-negative numbers, MinMaxNormalizer any. "
+            "If rounding is the cause, return np.maximum(..., 0)",
+        )
 
 
 def check_bounds(plugin: PluginRecord, scores: Raw, raw: Raw, nodes: NodeView) -> None:

@@ -25,7 +25,7 @@ def marked(scores: Any) -> Raw:
 
 def remasked(raw: Raw) -> Any:
     """Return raw scores as a masked array."""
-    is_masked = raw <= _MASKED
+    is_masked = (raw == _MASKED) | (raw == -np.inf)
     return np.ma.array(np.where(is_masked, 0, raw), mask=is_masked)
 
 
@@ -34,13 +34,15 @@ def normalized_without_masked(normalizer: Normalizer, raw: Raw, scale: ScoreScal
     scores = remasked(raw).astype(np.float64)
     is_scored = ~scores.mask
     if is_scored.any():
-        given = scale.normalizer_input(normalizer, raw[is_scored])
-        scores[is_scored] = normalizer.apply(given, normalizer.inputs(given))
+        given = raw[is_scored]
+        scores[is_scored] = scale.normalize(normalizer, given, normalizer.inputs(given))
     return masked_points(scores, scale)
 
 
 def masked_points(scores: Any, scale: ScoreScale) -> Raw:
     """Convert a masked array of final scores. Invalid ones stay as they are, to be reported."""
+    if scale.has_any_range and scores.dtype.kind != "f":
+        return marked(scores)  # floats would round large integers
     values: Raw = np.asarray(scores.astype(np.float64).filled(scale.lowest))
     if scale.has_any_range:
         return values

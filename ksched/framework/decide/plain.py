@@ -4,7 +4,7 @@
     evaluation.pre_filter()
     filtered = evaluation.filter()
     scored = evaluation.score(filtered)
-    best(scored.totals)
+    best(scored)
 
 This is upstream's schedulePod (pkg/scheduler/schedule_one.go, v1.30) over arrays: a plugin is asked once about all
 nodes instead of once a node. :class:`~ksched.framework.Framework` runs these steps and adds between them what
@@ -38,6 +38,7 @@ from ksched.framework.decide.invoke import checked_points, raw_scores
 from ksched.framework.decide.masked_scores import normalized_without_masked, remasked
 from ksched.framework.decide.verdicts import PASSES
 from ksched.framework.plugin_record import PluginRecord
+from ksched.framework.score_scale import exact_order
 from ksched.framework.status import Code, Status
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import AnyArray, IntArray
@@ -161,11 +162,12 @@ def raw_scores_of(plugin: PluginRecord, args: CallArgs, nodes: NodeView) -> AnyA
 
 def scores_of(plugin: PluginRecord, weight: int, args: CallArgs, nodes: NodeView, rows: IntArray) -> ScoresOfRows:
     """Score and normalise the feasible ``nodes``, which are these ``rows`` of the table."""
-    raw = raw_scores_of(plugin, args, nodes)
-    return ScoresOfRows(plugin.name, weight, rows, normalized(plugin, args, nodes, raw))
+    return normalized(plugin, weight, args, rows, nodes, raw_scores_of(plugin, args, nodes))
 
 
-def normalized(plugin: PluginRecord, args: CallArgs, nodes: NodeView, raw: AnyArray) -> AnyArray:
+def normalized(
+    plugin: PluginRecord, weight: int, args: CallArgs, rows: IntArray, nodes: NodeView, raw: AnyArray
+) -> ScoresOfRows:
     """Normalise the ``raw`` scores of the feasible ``nodes`` to points on the plugin's scale."""
     normalizer = plugin.normalizer
     if normalizer is None:
@@ -173,11 +175,16 @@ def normalized(plugin: PluginRecord, args: CallArgs, nodes: NodeView, raw: AnyAr
     elif plugin.masking_methods:
         scores = normalized_without_masked(normalizer, raw, plugin.scale)
     else:
-        given = plugin.scale.normalizer_input(normalizer, raw)
-        scores = normalizer.apply(given, normalizer.inputs(given))
+        scores = plugin.scale.normalize(normalizer, raw, normalizer.inputs(raw))
         if scores.dtype.kind == "i" and type(normalizer).__dict__.get("integers_are_bounded"):
-            return scores
-    return checked_points(plugin, scores, raw, nodes)
+            return ScoresOfRows(plugin.name, weight, rows, scores)
+    points = checked_points(plugin, scores, raw, nodes)
+
+    is_unchanged = points is raw and weight == 1
+    if is_unchanged or not plugin.scale.may_round(normalizer):
+        return ScoresOfRows(plugin.name, weight, rows, points)
+    order = exact_order(normalizer, raw)
+    return ScoresOfRows(plugin.name, weight, rows, points, scores if order is None else order)
 
 
 def _own_scores(plugin: PluginRecord, args: CallArgs, raw: AnyArray) -> AnyArray:
@@ -198,9 +205,3 @@ def _own_masked_scores(plugin: PluginRecord, args: CallArgs, raw: AnyArray) -> A
     if np.shape(scores) == raw.shape:  # any other result is reported
         scores = np.ma.masked_where(is_masked, scores)
     return raw_scores(plugin, scores, len(raw), "normalize_score")
-
-
-def best(totals: AnyArray) -> IntArray:
-    """Return the indexes of the highest total, of which the caller picks one (upstream: selectHost)."""
-    places: IntArray = (totals == totals.item(totals.argmax())).nonzero()[0]  # faster than max
-    return places

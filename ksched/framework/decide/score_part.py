@@ -9,11 +9,12 @@ from typing import Any
 import numpy as np
 
 from ksched.framework.decide.columns import ScoreColumn
-from ksched.framework.decide.evaluation import CallArgs
+from ksched.framework.decide.evaluation import CallArgs, ScoresOfRows
 from ksched.framework.decide.invoke import Raw, checked_points
 from ksched.framework.decide.plain import normalized
 from ksched.framework.normalizers import Normalizer
 from ksched.framework.plugin_record import PluginRecord
+from ksched.framework.score_scale import exact_order
 from ksched.tables import NodeView
 from ksched.tables.arrays import AnyArray, IntArray
 from ksched.tables.changes import NodeRows
@@ -36,9 +37,11 @@ class ScorePart:
         "_latest",
         "_normalizer",
         "_normalizes_itself",
+        "_whole",
         "args",
         "column",
         "constant",
+        "is_rounded",
         "name",
         "plugin",
         "weight",
@@ -52,6 +55,9 @@ class ScorePart:
         self.args = args
         self.constant: float | None = None
         self._normalizer: Normalizer | None = plugin.normalizer
+        self.is_rounded = plugin.scale.may_round(self._normalizer)
+        self._whole: ScoresOfRows | None = None
+        """The latest scores of a plugin that normalises all nodes together, by a method or with a mask."""
         self._normalizes_itself = self._normalizer is None and "normalize_score" in plugin.hooks
         self._inputs: Any = _UNSET
         """The normaliser's inputs, or the raw score behind ``constant``."""
@@ -69,14 +75,15 @@ class ScorePart:
         raw = self.column.raw
         if self._normalizes_itself or self.plugin.masking_methods:
             self.constant = None
-            self._latest = rows, self.of_some(NodeView(self.column.table, rows))
+            self._whole = self.of_some(rows, NodeView(self.column.table, rows))
+            self._latest = rows, self._whole.scores
             return True
         before = self.constant
         if self.column.uniform and self.refresh_constant(rows):
             return self.constant != before
         of_rows, inputs = None, None
         if self._normalizer is not None:
-            of_rows = self.plugin.scale.normalizer_input(self._normalizer, raw.take(rows))
+            of_rows = raw.take(rows)
             inputs = self._normalizer.inputs(of_rows)
         if changed is None or self.constant is not None or inputs != self._inputs:
             self.constant, self._inputs = None, inputs
@@ -105,14 +112,15 @@ class ScorePart:
             return False
         value = self.column.raw.item(0)
         if self.constant is None or value != self._inputs:
-            self.constant, self._inputs = self.of_some(NodeView(self.column.table, rows[:1])).item(), value
+            first = rows[:1]
+            self.constant = self.of_some(first, NodeView(self.column.table, first)).scores.item()
+            self._inputs = value
         return True
 
     def _normalized(self, raw: Raw, nodes: NodeView) -> Raw:
         scores = raw
         if self._normalizer is not None:
-            given = self.plugin.scale.normalizer_input(self._normalizer, raw)
-            scores = self._normalizer.apply(given, self._inputs)
+            scores = self.plugin.scale.normalize(self._normalizer, raw, self._inputs)
         return checked_points(self.plugin, scores, raw, nodes)
 
     def _keep_latest(self) -> None:
@@ -152,6 +160,16 @@ class ScorePart:
         scores = self._scores().take(rows)
         return scores.astype(np.int64) if self.plugin.scale.is_integer else scores
 
-    def of_some(self, nodes: NodeView) -> AnyArray:
-        """Normalise over ``nodes`` only, a subset of those that pass the filters."""
-        return normalized(self.plugin, self.args, nodes, self.column.raw.take(nodes.rows))
+    def exact(self, rows: IntArray) -> AnyArray:
+        """Return numbers that order the nodes of :meth:`of` without rounding."""
+        if self._whole is not None:
+            return self._whole.exact(rows)
+        raw = self.column.raw.take(rows)
+        if self._normalizer is None:
+            return raw
+        order = exact_order(self._normalizer, raw)
+        return self.plugin.scale.normalize(self._normalizer, raw, self._inputs) if order is None else order
+
+    def of_some(self, rows: IntArray, nodes: NodeView) -> ScoresOfRows:
+        """Normalise over the ``nodes`` in these ``rows`` only, a subset of those that pass the filters."""
+        return normalized(self.plugin, self.weight, self.args, rows, nodes, self.column.raw.take(rows))

@@ -33,9 +33,17 @@ class TieBreak(Enum):
 
 
 def top(totals: AnyArray, first: IntArray, count: int) -> IntArray:
-    """Return the ``count`` best rows, best first, ties in row order. ``first`` are the rows with the best total."""
+    """Return the ``count`` best rows, best first, ties in row order. ``first`` are the best rows, which lead them."""
     if len(first) >= count:
         return first[:count]
+    rows = _highest(totals, count)
+    if totals.item(rows.item(min(len(first), len(rows) - 1))) < totals.item(first.item(0)):
+        return rows
+    # Other rows have been rounded to the same total.
+    return np.concatenate([first, rows[~np.isin(rows, first)]])[:count]
+
+
+def _highest(totals: AnyArray, count: int) -> IntArray:
     if len(totals) <= _SORT_ALL:
         return (-totals).argsort(kind="stable")[:count]
     size = min(count, len(totals))

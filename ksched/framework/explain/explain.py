@@ -14,7 +14,8 @@ import numpy as np
 
 from ksched.framework.cycle import Cycle
 from ksched.framework.decide import selection
-from ksched.framework.decide.evaluation import Filtered
+from ksched.framework.decide.best_nodes import ranks_within_ties
+from ksched.framework.decide.evaluation import Filtered, Scored, ScoresOfRows
 from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.framework.decide.masked_scores import remasked
 from ksched.framework.decide.plain import NO_OPINION, PlainEvaluation, normalized, raw_scores_of, wants_score
@@ -86,7 +87,7 @@ class Explainer:
             nominated_status = self.framework.verdicts[int(nominated.first[0])].status
         obstacles = find_obstacles(self, blocked, fit_on)
         nowhere = self.outcome.status is None and not feasible.any()
-        details, skipped = self._scored(feasible)
+        details, parts, skipped = self._scored(feasible)
         totals = np.full(int(feasible.sum()), 0 if self.framework.deciding.scores else NO_OPINION, dtype=np.int64)
         for detail in details:
             totals = totals + detail.weighted
@@ -108,6 +109,7 @@ class Explainer:
             obstacles,
             nearest=find_obstacles(self, blocked, find_nearest(self)) if nowhere else {},
             intended=frozenset(compress(self.names, find_intended(self))) if nowhere else frozenset(),
+            ranks_within_ties=ranks_within_ties(Scored(np.flatnonzero(feasible), totals, parts)),
             shortage=find_shortage(self) if nowhere else None,
             planned_by=self.framework.plan.plugin.name if self.framework.plan is not None else "",
         )
@@ -175,11 +177,13 @@ class Explainer:
         left[rows] = [status is None for status in outcome]
         return left
 
-    def _scored(self, feasible: BoolArray) -> tuple[tuple[ScoreDetail, ...], tuple[str, ...]]:
-        """Return the scores of the feasible rows and the names of skipped plugins."""
+    def _scored(self, feasible: BoolArray) -> tuple[tuple[ScoreDetail, ...], list[ScoresOfRows], tuple[str, ...]]:
+        """Return the scores of the feasible rows, those of plugins also as parts, and the names of skipped plugins."""
         framework, rows = self.framework, np.flatnonzero(feasible)
         nodes = NodeView(self.table, rows)
-        details, skipped = [], []
+        details = []
+        parts = []
+        skipped = []
         for enabled in framework.profile.points["score"]:
             plugin = framework.records[enabled.plugin.name]
             args = self.evaluation.args(plugin)
@@ -187,10 +191,11 @@ class Explainer:
                 skipped.append(plugin.name)
                 continue
             raw = raw_scores_of(plugin, args, nodes)
-            points = normalized(plugin, args, nodes, raw)
+            part = normalized(plugin, enabled.weight, args, rows, nodes, raw)
+            parts.append(part)
             if plugin.masking_methods:
                 raw = remasked(raw).astype(np.float64).filled(-np.inf)
-            details.append(ScoreDetail(plugin.name, enabled.weight, raw, points))
+            details.append(ScoreDetail(plugin.name, enabled.weight, raw, part.scores))
         if framework.extenders and len(rows) > 1:
             details += framework.extenders.scores(self.pod, nodes.objects)
-        return tuple(details), tuple(skipped)
+        return tuple(details), parts, tuple(skipped)

@@ -73,6 +73,8 @@ class Explanation:
     """The obstacles on the closest candidates, if the pod fits nowhere."""
     shortage: Shortage | None = None
     """The one resource that is missing, where it is a single one."""
+    ranks_within_ties: AnyArray | None = None
+    """The order of the feasible nodes whose totals are equal only by rounding; lower is better."""
     title: str = ""
     """The name of a hypothetical pod: "the next pod of Deployment default/web"."""
     on_every_node: bool = False
@@ -192,15 +194,16 @@ class Explanation:
         columns: dict[str, Any] = {"node": [self.nodes[row] for row in np.flatnonzero(self.feasible)]}
         columns["total"] = self.totals
         columns |= {detail.plugin: detail.weighted for detail in self.scores}
-        frame = _frame(columns)
-        return frame.sort_values(["total", "node"], ascending=[False, True], kind="stable", ignore_index=True)
+        ranks = np.zeros(len(self.totals)) if self.ranks_within_ties is None else self.ranks_within_ties
+        order = np.lexsort((columns["node"], ranks, -self.totals))
+        return _frame(columns).take(order).reset_index(drop=True)
 
     def score_table(self) -> pd.DataFrame:
         """Tabulate scores per feasible node (best first) and plugin: node, plugin, raw, normalized, weight, points."""
         rows = [self.nodes[row] for row in np.flatnonzero(self.feasible)]
         position = {name: i for i, name in enumerate(rows)}
         cells = [
-            (node, d.plugin, d.raw[position[node]].item(), d.normalized.item(position[node]), d.weight)
+            (node, d.plugin, d.raw.item(position[node]), d.normalized.item(position[node]), d.weight)
             for node in self.ranking()["node"]
             for d in self.scores
         ]

@@ -15,6 +15,8 @@ import numpy as np
 from ksched.errors import PluginError
 from ksched.framework.configure.profile import Profile
 from ksched.framework.cycle import Cycle
+from ksched.framework.decide.best_nodes import best
+from ksched.framework.decide.evaluation import Scored, ScoresOfRows
 from ksched.framework.decide.invoke import raw_scores
 from ksched.framework.normalizers import MAX_NODE_SCORE
 from ksched.framework.plugin_record import PluginRecord
@@ -50,7 +52,9 @@ class GroupPlacementPlugins:
 
     def best(self, cycle: Cycle, group: PodGroupInfo, ways: Sequence[PodGroupAssignments]) -> int:
         """Return the index of the best placement in ``ways``, breaking ties at random."""
+        numbers = np.arange(len(ways))
         totals = np.zeros(len(ways))
+        parts = []
         for plugin, weight in self._scorers if len(ways) > 1 else ():
             cycle.plugin = plugin.name
             scores = np.array([plugin.call("score_placement", cycle, group, way) for way in ways])
@@ -58,8 +62,11 @@ class GroupPlacementPlugins:
                 scores = plugin.call("normalize_placement_score", cycle, group, scores)
             scores = raw_scores(plugin, scores, len(ways), "score_placement")
             _check(plugin, scores, ways)
-            totals += weight * plugin.scale.points(scores)
-        tied = (totals == totals.max()).nonzero()[0]
+            points = plugin.scale.points(scores)
+            totals += weight * points
+            unrounded = scores if plugin.scale.may_round(None) else None
+            parts.append(ScoresOfRows(plugin.name, weight, numbers, points, unrounded))
+        tied = best(Scored(numbers, totals, parts))
         cycle.plugin = "selectPlacement"
         return int(tied[cycle.random() % len(tied)])
 

@@ -18,7 +18,7 @@ import numpy as np
 from ksched.framework.cycle import Cycle, NodeLocalCycle, NodeLocalPod
 from ksched.framework.decide.columns import FilterColumn, ScoreColumn
 from ksched.framework.decide.evaluation import PreFilterOutcome, merge
-from ksched.framework.decide.plain import normalized, raw_scores_of, wants_score
+from ksched.framework.decide.plain import raw_scores_of, scores_of, wants_score
 from ksched.framework.decide.signatures import local_wants_score
 from ksched.framework.decide.verdicts import Verdicts
 from ksched.framework.diagnostics.mistakes import check_assigned_hooks, check_methods
@@ -138,7 +138,7 @@ class Probe:
         if not self.has("score") or not len(rows) or not wants_score(self.record, args, NodeView(table, rows)):
             return None
         nodes = NodeView(table, rows)
-        scores = normalized(self.record, args, nodes, raw_scores_of(self.record, args, nodes))
+        scores = scores_of(self.record, 1, args, nodes, rows).scores
         return dict(zip(table.names()[rows].tolist(), scores.tolist(), strict=True))
 
     def signature(self, table: NodeTable, pod: PodView) -> Hashable:

@@ -42,7 +42,7 @@ def test_an_only_score_ranks_by_its_exact_values(values, local):
 
 @pytest.mark.parametrize("values", RANGES)
 def test_the_extender_gives_its_highest_priority_to_the_best_node_alone(values):
-    priorities = ranked(np.array(values))
+    priorities = ranked(np.array(values), np.array([1]))
     assert priorities[1] == 10 and 0 <= min(priorities) <= max(priorities[[0, 2]]) <= 9
 
 

@@ -107,7 +107,8 @@ def test_it_says_why_nodes_are_left_out_and_whether_room_would_help() -> None:
     [([300], [10]), ([5, 5], [10, 10]), ([100, 99, 50, 0], [10, 8, 4, 0]), ([10_000, 9_999], [10, 0])],
 )
 def test_the_best_nodes_alone_have_the_highest_priority(totals: list[int], priorities: list[int]) -> None:
-    assert ranked(np.array(totals)).tolist() == priorities
+    best = np.flatnonzero(np.array(totals) == max(totals))
+    assert ranked(np.array(totals), best).tolist() == priorities
 
 
 class Picky:

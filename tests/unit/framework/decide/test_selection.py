@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ksched.framework.decide import selection
-from ksched.framework.decide.plain import best
+from ksched.framework.decide.best_nodes import highest
 from tests.unit.framework.build import filtering, framework, pod, scoring, table_of
 
 ENOUGH = [
@@ -96,7 +96,7 @@ def test_all_nodes_are_looked_at_when_too_few_fit_and_the_start_stays() -> None:
 @pytest.mark.slow
 def test_the_top_is_the_head_of_the_sorted_rows(totals: list[int], count: int) -> None:
     array = np.array(totals, dtype=np.int64)
-    tied = best(array)
+    tied = highest(array)
     assert tied.tolist() == [row for row, total in enumerate(totals) if total == max(totals)]
     wanted = sorted(range(len(totals)), key=lambda row: (-totals[row], row))[:count]
     assert selection.top(array, tied, count).tolist() == wanted
