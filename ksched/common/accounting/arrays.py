@@ -32,7 +32,7 @@ def floats(column: Any) -> Floats:
 
 def _filled(column: Any, kind: pa.DataType, null: float) -> Any:
     if column.type != kind:
-        column = column.cast(kind)
+        column = column.cast(kind, safe=kind != pa.float64())  # the latest times have more digits than a float
     if column.null_count:
         column = pc.fill_null(column, null)
     return column

@@ -24,16 +24,20 @@ from ksched.cluster.kubelet.execution.run_time_model import (
 from ksched.cluster.kubelet.execution.usage import Usage
 from ksched.cluster.kubelet.runtime.cri import RuntimeContainer
 from ksched.cluster.priorities import DELIVERY, END, PACE, PACE_AFTER_ENDS
+from ksched.errors import InputError
 from ksched.framework.diagnostics.plugin_values import PluginValues
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
 from ksched.objects.resources import CPU
 from ksched.objects.scaling import SCALING
-from ksched.sim.kernel import SECOND, Kernel, Timer
+from ksched.sim.kernel import HOUR, SECOND, Kernel, Timer
 from ksched.tables.pod_view import PodView
 
 UNIT: Final = 10**15
 """A clock's ticks in one ns of work; speeds are whole numbers of ticks a ns."""
+_YEAR: Final = 8766 * HOUR
+LAST_END_NS: Final = 290 * _YEAR
+"""No pod may end later, since recorded times have 64 bits."""
 
 
 class Ran(NamedTuple):
@@ -409,6 +413,8 @@ class Work:
                 continue
             left = process.mark - run.clock - pace * (now - run.since)
             due = now + max((2 * left + pace) // (2 * pace), 0)  # the nearest ns
+            if due > LAST_END_NS:
+                raise _ends_too_late(run, pace, due)
             container.process = self._kernel.call_at(due, self._finished, run, process, priority=END)
 
     def _finished(self, run: _Run, process: _Process) -> None:
@@ -432,6 +438,16 @@ class Work:
         ran = Ran(run.view, run.node, run.began, now, _ns(run.clock - run.begin_clock), run.alone_s, added)
         for listener in self.on_stop:
             listener(ran)
+
+
+def _ends_too_late(run: _Run, pace: int, due_ns: int) -> InputError:
+    added = f" and with {run.added / SECOND:g} added seconds" if run.added else ""
+    return InputError(
+        f"pod {run.view.key} would end after {due_ns / _YEAR:,.0f} years, at the speed {pace / UNIT:g}{added} on node "
+        f"{run.node}; a replay may not span more than {LAST_END_NS // _YEAR} years",
+        hint="check the units of the speeds and times: 1 is nominal speed, and 0.5 takes twice as long. "
+        "To pause a pod, give it the speed 0",
+    )
 
 
 def duration_ns(work_ns: int, speed: float) -> int:

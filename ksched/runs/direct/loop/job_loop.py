@@ -233,7 +233,7 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
         first = self._rows.first[row.id]
         row.exits = {}
         for number, node in enumerate(nodes, first):
-            duration_ns = self._jobs.duration_ns(number, node)
+            duration_ns = self._jobs.duration_ns(number, node, now)
             if self._jobs.has_speeds:
                 self._duration_ns[number] = duration_ns
             row.exits.setdefault(now + duration_ns, []).append(number)

@@ -190,7 +190,7 @@ class TableLoop(TableDriver):
         now = self.kernel.now
         self._placer.bind(pod, row, devices)
         self._scheduler.events.row_bound(pod)
-        run_ns = self._jobs.duration_ns(pod.number, row)
+        run_ns = self._jobs.duration_ns(pod.number, row, now)
         if run_ns != NEVER:
             self.kernel.call_at(now + run_ns, self._finish, pod, priority=END)
             self._end_ns[pod.number] = now + run_ns
