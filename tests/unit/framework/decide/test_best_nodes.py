@@ -74,6 +74,7 @@ def test_the_best_nodes_are_those_of_exact_arithmetic(seed, is_alone, kind):
     cached = framework(table, *plugins, weights={"S": weight})
     plain = Framework(cached.profile, table, tie_break=cached.tie_break, algorithm=Algorithm.PLAIN)
 
+    view = pod()  # the caches belong to it
     load = np.zeros(len(NODES), dtype=int)
     for number in range(12):
         rows = np.flatnonzero(load < 3)
@@ -82,11 +83,11 @@ def test_the_best_nodes_are_those_of_exact_arithmetic(seed, is_alone, kind):
         expected = sorted(totals, key=lambda node: -totals[node])
         tied = [node for node in expected if totals[node] == totals[expected[0]]]
         for scheduler in (plain, cached):
-            decision = scheduler.schedule(pod(), top=len(NODES))
+            decision = scheduler.schedule(view, top=len(NODES))
             assert (decision.node, decision.tied) == (tied[0], len(tied))
             assert [candidate.node for candidate in decision.top][: len(tied)] == tied
         if number % 6 == 0:
-            assert explain(cached, pod()).ranking()["node"].tolist() == expected
+            assert explain(cached, view).ranking()["node"].tolist() == expected
         row = rng.choice(rows.tolist())
         load[row] += 1
         table.add_pod(pod(f"p{number}"), NODES[row])
@@ -156,9 +157,10 @@ def test_a_cache_refuses_to_round_large_integers_to_the_floats_of_another_call()
     def score(pod, nodes):
         return np.full(len(nodes), 0.5) if nodes.requested("pods").any() else 2**60 + nodes.rows
 
-    table = table_of(f"n{number}" for number in range(100))  # a few nodes would all be scored again
+    table = table_of(NODES)
     scheduler = framework(table, scoring(score))
-    scheduler.schedule(pod())
+    view = pod()
+    scheduler.schedule(view)
     table.add_pod(pod("first"), "n0")
     with pytest.raises(PluginError, match="int64 for some nodes and float64 for others"):
-        scheduler.schedule(pod())
+        scheduler.schedule(view)
