@@ -25,7 +25,7 @@ def with_table_flags(command: Callable[..., None], names: Collection[str] = tupl
         flags = {name: arguments.pop(name) for name in names}
         command(**arguments, reading=_options_of(flags))
 
-    signature = inspect.signature(command, eval_str=True)
+    signature = inspect.signature(command, eval_str=True)  # noqa: TID251  # ksched's own command
     parameters: list[inspect.Parameter] = []
     for parameter in signature.parameters.values():
         if parameter.name == "reading":

@@ -18,7 +18,7 @@ class RowStore:
     def __init__(self) -> None:
         self.rows = 0
         """The number of rows ever in use at once."""
-        self._names = tuple(inspect.get_annotations(type(self)))
+        self._names = tuple(inspect.get_annotations(type(self)))  # noqa: TID251  # ksched's own subclass
         self._capacity = _INITIAL_ROWS
         self._free: list[int] = []
         for name in self._names:

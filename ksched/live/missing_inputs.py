@@ -7,6 +7,7 @@ from collections.abc import Callable, Container
 from types import CodeType, FunctionType
 from typing import Any, NoReturn
 
+from ksched.common.lazy_imports import resolve_lazy_imports
 from ksched.errors import InputError, PluginError
 from ksched.framework import Framework, SchedulerConfiguration
 from ksched.framework.configure.private_copy import own_copy
@@ -109,7 +110,7 @@ def _may_read(plugin: type) -> bool:
     """Return whether a plugin's methods, or the functions and classes that their modules can name, use an accessor."""
     functions = _functions_of(plugin)
     for namespace in {id(method.__globals__): method.__globals__ for method in functions}.values():
-        for value in list(namespace.values()):
+        for value in list(resolve_lazy_imports(namespace).values()):
             functions += _functions_of(value)
     # The views themselves use the accessors.
     return any(_uses_accessor(own.__code__) for own in functions if not str(own.__module__).startswith("ksched."))

@@ -14,7 +14,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Literal, Self
 
-import cloudpickle
 from pydantic import ValidationError
 
 from ksched.common.documents import merge
@@ -29,6 +28,7 @@ from ksched.experiments.inline import Inputs
 from ksched.experiments.study.metrics import experiment_metrics, goal_of
 from ksched.experiments.study.planner import StudyPlanner, to_stderr
 from ksched.experiments.workloads import TraceFragment
+from ksched.objective import metric_pickling
 from ksched.objective.outcome import BASELINE, CALLER, Candidate, Outcome, Problem
 from ksched.objective.workers import Workers
 from ksched.objects.machinery.quantity import Quantity
@@ -142,7 +142,7 @@ class Objective:
                 keys=keys,
                 metric=texts[0],
                 metrics=tuple(texts[1:]),
-                functions=cloudpickle.dumps(functions),
+                functions=metric_pickling.dumps(functions),
                 seeds=seeds[: len(seeds) - holdout],
                 folder=Path.cwd(),
                 data=None if data is None else Path(data),

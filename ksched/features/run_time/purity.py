@@ -8,6 +8,7 @@ from inspect import isfunction, unwrap
 from types import ModuleType
 from typing import Any
 
+from ksched.common.lazy_imports import resolve_lazy_imports
 from ksched.errors import InputError
 from ksched.framework.configure.checksums import Checksum
 from ksched.framework.configure.loaded_modules import nested_code
@@ -95,7 +96,7 @@ def _shared_variables(cls: type) -> dict[str, tuple[Mapping[str, Any], str]]:
         """Visit what some code can reach. Return False if ``value`` is data."""
         if isinstance(value, ModuleType):
             if value.__name__ in user_code:
-                visit(vars(value), vars(value), f"{value.__name__}.", names)
+                visit(vars(value), resolve_lazy_imports(vars(value)), f"{value.__name__}.", names)
             return True
         if isinstance(value, type):
             for base in filter(user_code.defines, value.__mro__):
@@ -104,7 +105,7 @@ def _shared_variables(cls: type) -> dict[str, tuple[Mapping[str, Any], str]]:
         function = unwrap(value) if callable(value) or isinstance(value, classmethod) else None
         if isfunction(function) and function.__module__ in user_code:
             used = {name for code in nested_code(function.__code__) for name in code.co_names}
-            visit(function.__globals__, function.__globals__, "", used)
+            visit(function.__globals__, resolve_lazy_imports(function.__globals__), "", used)
         return isfunction(function)
 
     follow(cls, set())

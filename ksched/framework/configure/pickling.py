@@ -15,15 +15,17 @@ import pickle
 import sys
 import warnings
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from contextvars import ContextVar
 from types import CellType, CodeType, FunctionType, ModuleType, SimpleNamespace
 from typing import Any, Protocol
 
 import cloudpickle
 
+from ksched.common.annotations import annotations_to_copy
+from ksched.common.lazy_imports import resolve_lazy_imports
 from ksched.framework.configure.loaded_modules import nested_code
-from ksched.framework.configure.reducers import reduce_known, reduce_type_variable, set_attributes
+from ksched.framework.configure.reducers import reduce_deferred, reduce_known, reduce_type_variable, set_attributes
 from ksched.framework.configure.structure import Call, last, reduce_class, reduce_instance
 from ksched.framework.configure.user_code import UserCode
 
@@ -138,8 +140,7 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
         owner = library or self.namespace(function.__globals__)
         used = {} if library else self.needed_globals(function)
         attributes = {name: getattr(function, name) for name in _FUNCTION_ATTRIBUTES} | vars(function)
-        with suppress(NameError):  # from Python 3.14 on, reading them evaluates them
-            attributes["__annotations__"] = function.__annotations__
+        attributes["__annotations__"] = annotations_to_copy(function)
         state = (attributes, used, [] if library else _used_submodules(function, self.user_code))
         return new_function, (function.__code__, owner, function.__closure__), state, None, None, fill_function
 
@@ -199,11 +200,12 @@ class _TrialPickler(cloudpickle.Pickler):  # type: ignore[misc]
         is_code = isinstance(obj, type | FunctionType | ModuleType | _CACHED_FUNCTION)
         if obj is not object and (is_code or self._user_code.defines(type(obj))):
             return object, ()
-        return NotImplemented
+        return reduce_deferred(obj) or NotImplemented
 
 
 def own_variables(variables: dict[str, Any]) -> dict[str, Any]:
     """Select the variables of a module that its code has set."""
+    resolve_lazy_imports(variables)
     return {
         name: value for name, value in variables.items() if name not in _IMPORT_ATTRIBUTES + _INTERPRETER_ATTRIBUTES
     }
@@ -213,7 +215,8 @@ def used_globals(function: FunctionType) -> dict[str, Any]:
     """Return the global variables that a function names."""
     steps = (step for code in nested_code(function.__code__) for step in dis.get_instructions(code))
     names = (step.argval for step in steps if step.opname in ("LOAD_GLOBAL", "LOAD_NAME", "DELETE_GLOBAL"))
-    return {name: function.__globals__[name] for name in names if name in function.__globals__}
+    variables = resolve_lazy_imports(function.__globals__)
+    return {name: variables[name] for name in names if name in variables}
 
 
 @contextmanager

@@ -13,6 +13,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from types import ModuleType
 
+from ksched.common.lazy_imports import resolve_lazy_imports
 from ksched.common.user_frames import is_installed, top_level
 from ksched.errors import InputError
 from ksched.framework.configure.import_state import ModuleView, SourceLoader, UserFinder, other_threads, swap_modules
@@ -73,6 +74,7 @@ class PluginFile:
             self.module = self.new_module()
             swap_modules(dict.fromkeys(self.names, self.module))
             self.execute(self.module)
+            self._import_lazy_helpers(finder)
         self._entries = self.used.entries()
 
     @property
@@ -128,6 +130,12 @@ class PluginFile:
                 where=_place(self.path, error),
                 hint=_hint(self.path, error),
             ) from error
+
+    def _import_lazy_helpers(self, finder: UserFinder) -> None:
+        """Carry out lazy imports while the modules beside the file can be found."""
+        resolve_lazy_imports(vars(self.module))
+        for name in finder.found:  # it grows meanwhile
+            resolve_lazy_imports(getattr(sys.modules.get(name), "__dict__", {}))
 
     @contextmanager
     def shown(self) -> Iterator[None]:

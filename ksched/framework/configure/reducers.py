@@ -9,6 +9,7 @@ import functools
 import gc
 import itertools
 import struct
+import sys
 import threading
 import typing
 import weakref
@@ -18,7 +19,12 @@ from typing import Any
 
 import numpy as np
 
+from ksched.common.annotations import bounds_to_copy
+from ksched.common.lazy_imports import LAZY_IMPORT, reduce_lazy_import
 from ksched.framework.configure.structure import new_object
+
+if sys.version_info >= (3, 14):
+    from annotationlib import Format, ForwardRef, call_evaluate_function
 
 _TYPING_ALIAS = type(typing.SupportsAbs[int])
 
@@ -33,18 +39,36 @@ def reduce_known(obj: Any) -> Any:
         return type(obj), (obj.func,), {"attrname": obj.attrname}
     if isinstance(obj, _TYPING_ALIAS):  # subscripting it again would keep the whole copy alive in typing's cache
         return _reduce_attributes(obj)
+    return reduce_deferred(obj)
+
+
+def reduce_deferred(obj: Any) -> Any:
+    """Reduce what stands for an annotation or an import that has no value yet; return None for any other object."""
+    if type(obj) is LAZY_IMPORT:
+        return reduce_lazy_import(obj)
+    if sys.version_info >= (3, 14) and type(obj) is ForwardRef:
+        # Its text is enough. It also holds the namespaces in which it arose.
+        make = functools.partial(ForwardRef, module=obj.__forward_module__, owner=obj.__owner__)
+        return make, (obj.evaluate(format=Format.STRING),)
+    if sys.version_info >= (3, 14) and type(obj) is typing.TypeVar and obj.__infer_variance__:
+        return reduce_type_variable(obj)  # as in ``def f[T: Bound]``, it belongs to no module
     return None
 
 
 def reduce_type_variable(obj: Any) -> Any:
-    """Reduce a type variable or NewType by value; return None for any other object."""
+    """Reduce a type variable, NewType or type alias by value; return None for any other object."""
     if type(obj) is typing.TypeVar:
-        options = {name: getattr(obj, f"__{name}__") for name in ("bound", "covariant", "contravariant")}
-        return functools.partial(typing.TypeVar, **options), (obj.__name__, *obj.__constraints__)
+        bound, constraints = bounds_to_copy(obj)
+        options = {"bound": bound, "covariant": obj.__covariant__, "contravariant": obj.__contravariant__}
+        return functools.partial(typing.TypeVar, **options), (obj.__name__, *constraints)
     if type(obj) in (typing.ParamSpec, typing.TypeVarTuple):
         return type(obj), (obj.__name__,)
     if type(obj) is typing.NewType:
         return _reduce_attributes(obj)
+    if sys.version_info >= (3, 14) and type(obj) is typing.TypeAliasType:
+        # As text, since it may name itself.
+        value = ForwardRef(call_evaluate_function(obj.evaluate_value, Format.STRING), module=obj.__module__)
+        return functools.partial(typing.TypeAliasType, type_params=obj.__type_params__), (obj.__name__, value)
     return None
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import sys
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
@@ -12,6 +11,7 @@ from typing import Any, NamedTuple
 
 from pydantic import BaseModel, ConfigDict, Field, create_model
 
+from ksched.common.annotations import signature_of
 from ksched.common.documents import Document, validated
 from ksched.common.entry_points import entry_points, is_shipped_module
 from ksched.common.nouns import did_you_mean
@@ -125,7 +125,7 @@ def _keyword_model(cls: type) -> type[BaseModel] | None:
     """Model the constructor's parameters whose default is a number, a text or a flag; None if there are none."""
     kinds = {bool: bool, int: int | float, float: float, str: str}
     fields: dict[str, Any] = {}
-    for name, parameter in inspect.signature(cls).parameters.items():
+    for name, parameter in signature_of(cls).parameters.items():
         if type(parameter.default) in kinds and parameter.kind is not parameter.POSITIONAL_ONLY:
             # A name such as `copy` or `_x` cannot be that of a field.
             fields[f"argument_{name}"] = (kinds[type(parameter.default)], Field(parameter.default, alias=name))
@@ -135,7 +135,7 @@ def _keyword_model(cls: type) -> type[BaseModel] | None:
 
 @weak_cache
 def _takes_features(cls: type) -> bool:
-    return "features" in inspect.signature(cls).parameters
+    return "features" in signature_of(cls).parameters
 
 
 def source_hash(found: Any, what: str, *, where: str | None = None, read: Read = read_source) -> str:

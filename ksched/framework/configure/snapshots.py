@@ -24,6 +24,7 @@ from pathlib import Path
 from types import CellType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 
+from ksched.common.annotations import signature_of
 from ksched.common.foreign_code import require_consent
 from ksched.common.user_frames import note_plugin_module
 from ksched.errors import InputError
@@ -203,7 +204,7 @@ def _as_class(plugin: Any, make: Callable[..., object], identity: Identity, user
         "__new__": lambda _, *args, **kwargs: make(*args, **kwargs),
     }
     if plugin is cls:
-        members["__signature__"] = inspect.signature(cls)
+        members["__signature__"] = signature_of(cls)
     else:  # it has its arguments already
         members |= {"__signature__": inspect.Signature(), "Args": None, "name": getattr(plugin, "name", None)}
     return new_class(type(cls), cls.__name__, (cls,), members, list(filter(user_code.defines, cls.__mro__)))

@@ -10,9 +10,10 @@ import abc
 import enum
 import sys
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from types import BuiltinFunctionType, FunctionType, GetSetDescriptorType, MemberDescriptorType
 from typing import Any
+
+from ksched.common.annotations import annotations_to_copy
 
 SCALARS = (type(None), bool, int, float, complex, str, bytes)
 """The types whose equal values may be one object by chance."""
@@ -39,8 +40,7 @@ def reduce_class(cls: type, users_bases: Sequence[type]) -> Any:
     namespace = {name: members.pop(name) for name in _SET_AT_CREATION if name in members}
     namespace["__qualname__"] = cls.__qualname__
     if sys.version_info >= (3, 14):
-        with suppress(NameError):  # reading them evaluates them
-            members["__annotations__"] = cls.__annotations__
+        members["__annotations__"] = annotations_to_copy(cls)
     # Methods come first: another attribute may hold instances, which need __hash__ or __setstate__.
     names = sorted(members, key=lambda name: not isinstance(members[name], FunctionType))
     steps = [Call(set_member, cls, name, members[name]) for name in names]

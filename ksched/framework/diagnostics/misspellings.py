@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from types import FunctionType
 from typing import Any, NamedTuple
 
+from ksched.common.annotations import signature_of
 from ksched.framework.code_names import mentioned_names
 from ksched.framework.protocols import is_shipped
 
@@ -88,7 +89,7 @@ def _parameters(member: Any) -> tuple[str, ...] | None:
     function = member.__func__ if isinstance(member, staticmethod | classmethod) else member
     if not isinstance(function, FunctionType):
         return None
-    parameters = list(inspect.signature(function).parameters.values())
+    parameters = list(signature_of(function).parameters.values())
     if not isinstance(member, staticmethod):
         parameters = parameters[1:]
     return tuple(parameter.name.lstrip("_") for parameter in parameters if parameter.default is parameter.empty)

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from ksched.common.annotations import signature_of
 from ksched.errors import NO_DEBUGGER, InputError, PluginError, nearest
 from ksched.framework import protocols
 from ksched.framework.cycle import NodeLocalPod
@@ -42,9 +43,7 @@ def hooks() -> Mapping[str, tuple[str, ...]]:
     optional = [p for p in vars(protocols).values() if getattr(p, "_is_runtime_protocol", False)]
     methods = {name: method for p in optional for name, method in vars(p).items() if isinstance(method, FunctionType)}
     return {
-        name: tuple(inspect.signature(method).parameters)[1:]
-        for name, method in methods.items()
-        if not name.startswith("_")
+        name: tuple(signature_of(method).parameters)[1:] for name, method in methods.items() if not name.startswith("_")
     }
 
 
@@ -135,7 +134,7 @@ def _wrong_parameters(hook: Any, wanted: tuple[str, ...]) -> str | None:
     """Describe a parameter mismatch; return None if a bound method or other callable accepts ``wanted``."""
     is_method = inspect.ismethod(hook)
     try:
-        signature = inspect.signature(hook.__func__ if is_method else hook)
+        signature = signature_of(hook.__func__ if is_method else hook)
     except (TypeError, ValueError):  # compiled code may not reveal its parameters
         return None
     names = [p.name for p in signature.parameters.values() if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]

@@ -11,6 +11,7 @@ from typing import Any
 import numpy as np
 from pydantic import BaseModel
 
+from ksched.common.lazy_imports import resolve_lazy_imports
 from ksched.tables import Memo, NodeTable, NodeView, PodView
 from ksched.tables.arrays import Int64Array
 
@@ -73,6 +74,7 @@ def _function_state(function: FunctionType, called: str, seen: set[FunctionType]
             state[f"variable {name} enclosing {called}"] = frozen(cell.cell_contents)
         except ValueError:
             continue
+    resolve_lazy_imports(function.__globals__)
     for name in sorted(_names(function.__code__)):
         if name not in function.__globals__:
             continue

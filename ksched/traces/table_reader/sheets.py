@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import os
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
@@ -11,6 +10,7 @@ from itertools import permutations
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from ksched.common.annotations import signature_of
 from ksched.common.csv_files import HEADER_WITHIN, known_columns
 from ksched.errors import InputError
 from ksched.traces.table_reader.header_words import split_header
@@ -56,7 +56,7 @@ def read_sheets(path: Path) -> dict[str, Cells]:
             book = CalamineWorkbook.from_filelike(file)
         get_sheet: Callable[..., Any] = book.get_sheet_by_name
         # python-calamine warns without this argument from 0.12 on, and does not know it before.
-        if "load_merged_cells" in inspect.signature(get_sheet).parameters:
+        if "load_merged_cells" in signature_of(get_sheet).parameters:
             get_sheet = partial(get_sheet, load_merged_cells=False)
         sheets = {name: get_sheet(name).to_python(skip_empty_area=False) for name in book.sheet_names}
         if not sheets:
