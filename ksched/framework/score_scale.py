@@ -27,6 +27,8 @@ _DIVIDING = (DefaultNormalizer, MinMaxNormalizer)
 """These divide integers as Go does."""
 _MAX_EXACT = 2**53
 """Up to this magnitude, every integer is a float."""
+_MAX_SAFE = _MAX_EXACT // 8
+"""Up to this one, neighbouring integers still differ after a rounded multiplication."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,6 +80,10 @@ class ScoreScale:
     def may_round(self, normalizer: Normalizer | None) -> bool:
         """Return whether scores that are meant to differ can get the same weighted points."""
         return not self.is_integer and type(normalizer) is not BestOnlyNormalizer
+
+    def keeps_apart(self, low: int, high: int) -> bool:
+        """Return whether all integers in a range get different weighted points, also if stretched to 0..100."""
+        return (high - low) * (self.total_bound or MAX_NODE_SCORE) < _MAX_EXACT and -_MAX_SAFE < low < _MAX_SAFE
 
     def points(self, scores: AnyArray) -> AnyArray:
         """Convert valid scores to points: int64 or float64."""

@@ -15,7 +15,7 @@ cache, which is what runs use; ``KSCHED_PLAIN=1`` makes them use this file, with
 from __future__ import annotations
 
 from collections.abc import Hashable
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
 import numpy as np
 
@@ -37,6 +37,7 @@ from ksched.framework.decide.evaluation import (
 from ksched.framework.decide.invoke import checked_points, raw_scores
 from ksched.framework.decide.masked_scores import normalized_without_masked, remasked
 from ksched.framework.decide.verdicts import PASSES
+from ksched.framework.normalizers import MinMaxNormalizer
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.score_scale import exact_order
 from ksched.framework.status import Code, Status
@@ -170,18 +171,27 @@ def normalized(
 ) -> ScoresOfRows:
     """Normalise the ``raw`` scores of the feasible ``nodes`` to points on the plugin's scale."""
     normalizer = plugin.normalizer
+    scale = plugin.scale
+    integer_range = None
     if normalizer is None:
         scores = _own_scores(plugin, args, raw)
+        if scale.has_any_range and scores.dtype.kind == "i" and len(scores):
+            # All integers are valid, and most are small enough to need no second look at a tie.
+            is_exact = scale.keeps_apart(scores.item(scores.argmin()), scores.item(scores.argmax()))
+            return ScoresOfRows(plugin.name, weight, rows, scale.points(scores), None if is_exact else scores)
     elif plugin.masking_methods:
-        scores = normalized_without_masked(normalizer, raw, plugin.scale)
+        scores = normalized_without_masked(normalizer, raw, scale)
     else:
-        scores = plugin.scale.normalize(normalizer, raw, normalizer.inputs(raw))
+        inputs: Any = normalizer.inputs(raw)
+        scores = scale.normalize(normalizer, raw, inputs)
+        if type(normalizer) is MinMaxNormalizer and raw.dtype.kind == "i":
+            integer_range = inputs
         if scores.dtype.kind == "i" and type(normalizer).__dict__.get("integers_are_bounded"):
             return ScoresOfRows(plugin.name, weight, rows, scores)
     points = checked_points(plugin, scores, raw, nodes)
 
-    is_unchanged = points is raw and weight == 1
-    if is_unchanged or not plugin.scale.may_round(normalizer):
+    is_exact = scale.keeps_apart(*integer_range) if integer_range else points is raw and weight == 1
+    if is_exact or not scale.may_round(normalizer):
         return ScoresOfRows(plugin.name, weight, rows, points)
     order = exact_order(normalizer, raw)
     return ScoresOfRows(plugin.name, weight, rows, points, scores if order is None else order)

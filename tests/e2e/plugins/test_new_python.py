@@ -181,9 +181,11 @@ def test_models_and_metrics_run_in_every_form(modern, form):
         "class": (modern.Half, modern.Flat),
     }[form]
     metric = "modern.py:used_nodes" if form == "file" else modern.used_nodes
-    results = ksched.evaluate({"p": "default"}, JOBS, run_time={"model": half}, energy={"model": flat}, **QUIET)
+    results = ksched.evaluate(
+        {"p": "default"}, JOBS, run_time={"model": half}, energy={"model": flat}, metrics=[metric], **QUIET
+    )
     assert results.table("jobs")["jct_s"].tolist() == pytest.approx([20] * 3)
-    summary = results.summary([metric, "energy"])
+    summary = results.summary(["used_nodes", "energy"])
     assert summary["used_nodes"].item() == 3
     assert summary["energy"].item() == pytest.approx(3 * 22 / 1000)  # a node draws 1 Wh a second
 
