@@ -248,4 +248,5 @@ def _choice(explanation: Explanation, seed: int | None) -> Text:
         by = "" if seed is None else f" (seed {seed})"
         return text.append(f", drawn{by} from {nouns.count(decision.tied, 'node')} with {total} points")
     lead = lead_of(decision)
-    return text.append(f" with {total} points, {points_text(lead.points)} ahead of {lead.runner_up}")
+    ahead = points_text(lead.points) if lead.points else "slightly"  # the totals are rounded
+    return text.append(f" with {total} points, {ahead} ahead of {lead.runner_up}")

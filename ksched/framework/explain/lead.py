@@ -34,6 +34,8 @@ def describe_lead(decision: Decision) -> str:
     if len(decision.top) < 2:
         return "chosen without scores"
     lead = lead_of(decision)
+    if not lead.points:  # the totals are rounded
+        return f"slightly ahead of {lead.runner_up}"
     unit = "point" if lead.points == 1 else "points"
     detail = ", ".join(f"{plugin} {points_text(points, '+')}" for plugin, points in lead.by_plugin.items())
     return f"{points_text(lead.points)} {unit} ahead of {lead.runner_up} ({detail})"
