@@ -17,31 +17,32 @@ if sys.version_info >= (3, 14):
     from annotationlib import Format, call_evaluate_function, get_annotations
 
 
-def signature_of(target: Callable[..., Any]) -> inspect.Signature:
+def signature_of(target: Callable[..., Any], *, follow_wrapped: bool = True) -> inspect.Signature:
     """Return the parameters of a function, method or class, without evaluating their annotations."""
     if sys.version_info >= (3, 14):
         # Even this format first tries to run the annotations, so it only serves callables of other kinds.
-        return inspect.signature(_without_annotations(target), annotation_format=Format.STRING)
+        bare = _without_annotations(target, follow_wrapped)
+        return inspect.signature(bare, follow_wrapped=follow_wrapped, annotation_format=Format.STRING)
     else:
-        return inspect.signature(target)
+        return inspect.signature(target, follow_wrapped=follow_wrapped)
 
 
-def _without_annotations(target: Any) -> Any:
+def _without_annotations(target: Any, follow_wrapped: bool) -> Any:
     """Return a callable with the same parameters."""
     if isinstance(target, MethodType):
-        return MethodType(_without_annotations(target.__func__), target.__self__)
+        return MethodType(_without_annotations(target.__func__, follow_wrapped), target.__self__)
     if getattr(target, "__signature__", None) is not None:
         return target
-    if not isinstance(target, type) and hasattr(target, "__wrapped__"):
-        return _without_annotations(target.__wrapped__)
+    if follow_wrapped and not isinstance(target, type) and hasattr(target, "__wrapped__"):
+        return _without_annotations(target.__wrapped__, follow_wrapped)
     if isinstance(target, FunctionType):
         bare = FunctionType(target.__code__, {}, target.__name__, target.__defaults__, target.__closure__)
         bare.__kwdefaults__ = target.__kwdefaults__
         return bare
     if isinstance(target, partial):
-        return partial(_without_annotations(target.func), *target.args, **target.keywords)
+        return partial(_without_annotations(target.func, follow_wrapped), *target.args, **target.keywords)
     method = _called_method(target)
-    return target if method is None else MethodType(_without_annotations(method), target)
+    return target if method is None else MethodType(_without_annotations(method, follow_wrapped), target)
 
 
 def _called_method(target: Any) -> FunctionType | None:

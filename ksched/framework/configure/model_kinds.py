@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from types import FunctionType
 from typing import NamedTuple
 
+from ksched.common.annotations import signature_of
 from ksched.errors import InputError
 from ksched.framework.descheduling import STRATEGY_POINTS
 from ksched.framework.protocols import POINTS, has_method
@@ -47,7 +48,7 @@ class ModelKind(NamedTuple):
             if not isinstance(method, FunctionType):  # it is absent, or may not take self
                 continue
             try:
-                inspect.signature(method, follow_wrapped=False).bind("self", *parameters.split(", "))
+                signature_of(method, follow_wrapped=False).bind("self", *parameters.split(", "))
             except TypeError as error:
                 problem = f"{name} of the {self.noun} {reference} cannot be called: {error}"
                 raise InputError(problem, where=where, hint=f"write def {name}(self, {parameters})") from None
