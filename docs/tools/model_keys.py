@@ -16,7 +16,6 @@ import yaml
 from markup import anchor, find_repeated, join_equal_rows, markdown_table, plain_docstring
 from pydantic import BaseModel, BeforeValidator, Field, create_model
 from pydantic.fields import FieldInfo
-from pydantic.json_schema import SkipJsonSchema
 from pydantic_core import PydanticUndefined, to_jsonable_python
 
 from ksched.common.warning_record import WarningRecord
@@ -52,8 +51,8 @@ class Section:
     def undocumented(self) -> list[str]:
         """Keys that have neither a description nor a mention in the docstring."""
         named = set(re.findall(r"``(\w+)``", self.model.__doc__ or ""))
-        keys = {name: _key(name, field) for name, field in _documented(self.model).items()}
-        silent = [n for n, f in _documented(self.model).items() if not f.description and not any(_models(f.annotation))]
+        keys = {name: _key(name, field) for name, field in self.model.model_fields.items()}
+        silent = [n for n, f in self.model.model_fields.items() if not f.description and not any(_models(f.annotation))]
         return [f"{self.path}.{keys[name]}" for name in silent if not named & {name, keys[name]}]
 
 
@@ -192,14 +191,9 @@ def _own_keys(rows: list[list[str]]) -> str:
     return "\n\n".join(parts)
 
 
-def _documented(model: type[BaseModel]) -> dict[str, FieldInfo]:
-    """Return a model's fields, without those that only the migrations of stored runs set."""
-    return {name: field for name, field in model.model_fields.items() if SkipJsonSchema() not in field.metadata}
-
-
 def _rows(section: Section, meanings: dict[str, str], links: Mapping[type[BaseModel], str]) -> list[list[str]]:
     rows: list[list[str]] = []
-    for name, field in _documented(section.model).items():
+    for name, field in section.model.model_fields.items():
         key = _key(name, field)
         meaning = plain_docstring(field.description or meanings.get(key) or meanings.get(name, ""))
         kind = _axis_type(key) if field.annotation is Any else _type(field)

@@ -1061,8 +1061,6 @@ def karpenter(s, rng):
     s.configure(autoscaling={"scaler": {"preference_policy": rng.choice(["Respect", "Ignore"])}})
     if grace := rng.choice([None, "10s", "2m"]):
         s.configure(autoscaling={"scaler": {"pools": {"all": {"termination_grace_period": grace}}}})
-    drawn = rng.random()
-    s.configure(autoscaling={"fixed_order": drawn < 0.25, "former_disruption": 0.15 < drawn < 0.35})
 
 
 @feature(0.05, group="autoscaler")

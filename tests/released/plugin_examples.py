@@ -35,11 +35,10 @@ JOBS = [
 ]
 _POD_LEVEL = ("filter", "score", "reserve", "permit")
 _ESTIMATES = {"replay": {"estimates": "run-time"}}
-_MACHINES = {f"like-n{number}": {"like": f"n{number}", "max": 6, "price": 0.2 + 0.1 * number} for number in range(3)}
-_KARPENTER = {
-    "autoscaling": {"groups": _MACHINES, "scaler": "karpenter", "fixed_order": True, "former_disruption": True}
-}
-"""Up to 0.10, Karpenter drew no order of nodes, which understated the noise."""
+_MACHINES = {f"like-n{number}": {"like": f"n{number}", "max": 6, "price": 0.06 * (number + 1)} for number in range(3)}
+_SCALER = {"kind": "cluster-autoscaler", "scale_down_unneeded_time": "30s", "scale_down_delay_after_add": "30s"}
+_AUTOSCALED = {"autoscaling": {"groups": _MACHINES, "scaler": _SCALER}}
+"""Karpenter would not do: its results change with its newest release, which the model follows."""
 _MEASURED = {
     "trace": Path(__file__).parent / "0.11.0/usage/trace",
     "nodes": None,
@@ -75,11 +74,11 @@ def replayed(path):
         **dict.fromkeys(("Ssd", "SsdFirst"), (reference, _WITH_DISKS)),
         "PodCap": ({"filter": [reference], "args": {"PodCap": {"pods": 3}}}, {}),
         "Relieve": ("default", {"autoscaling": {"descheduler": {"interval": "2m", "strategies": {reference: None}}}}),
-        "Roomy": (reference, _KARPENTER),
+        "Roomy": (reference, _AUTOSCALED),
         "Shortest": (reference, _ESTIMATES),
         "Sockets": ("PowerAware", {"energy": {"model": reference}}),
         "Warmest": (reference, _WITH_FUNCTIONS | {"run_time": {"model": f"{path}:ColdStarts"}} | _ESTIMATES),
-        "Worth": (reference, _KARPENTER),
+        "Worth": (reference, _AUTOSCALED),
         **dict.fromkeys(("FreeNow", "P95", "PastFits", "ReallyFree"), (reference, _MEASURED)),
     }.get(name, (reference, {}))
     # These releases added no GpuShare here, so a pod could be spread over devices. That result has been corrected.

@@ -21,17 +21,31 @@ ReadRows = Callable[[str, Sequence[str] | None], list[Row]]
 
 TRACE_CLOCK = "keeps_trace_clock"
 """The fact that a run's times are those of its trace, and do not begin at 0."""
+_REMOVED_OPTIONS = {"autoscaling": ("fixed_order", "former_disruption"), "faults": ("idle_syncs",)}
+"""By feature, the keys that releases up to 0.18 could store. They chose models that no longer exist."""
 
 
 def migrated_facts(facts: dict[str, Any]) -> dict[str, Any]:
     """Complete the content of a ``run.json``."""
     config = facts.get("config")
-    if not isinstance(config, dict) or "kubernetes" in (config.get("cluster") or {}):
+    if not isinstance(config, dict):
         return facts
+    cluster = _without_removed_options(config.get("cluster") or {})
+    if "kubernetes" in cluster:
+        return facts | {"config": config | {"cluster": cluster}}
     # 0.1.0 knew one version of Kubernetes, and did not write it down.
-    cluster = (config.get("cluster") or {}) | {"kubernetes": "1.30"}
+    cluster["kubernetes"] = "1.30"
     is_timed = (config.get("replay") or {}).get("mode") == "timestamp"
     return facts | {"config": config | {"cluster": cluster}, TRACE_CLOCK: is_timed}
+
+
+def _without_removed_options(cluster: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a copy of a run's cluster options without the keys that today's models would refuse."""
+    kept = dict(cluster)
+    for feature, removed in _REMOVED_OPTIONS.items():
+        if options := cluster.get(feature):
+            kept[feature] = {key: value for key, value in options.items() if key not in removed}
+    return kept
 
 
 # -- experiment.yaml --------------------------------------------------------------------------------------------
@@ -198,11 +212,9 @@ def _move_job_policies(config: dict[str, Any]) -> None:
             profile["plugins"]["jobs"] = {"enabled": list(policies.values())}
 
 
-def _fix_scalers_order(config: dict[str, Any]) -> None:
-    """Karpenter drew nothing, and a price of 0 stood for none."""
+def _unset_prices(config: dict[str, Any]) -> None:
+    """A node group's price of 0 stood for none."""
     options = config["cluster"].get("autoscaling") or {}
-    if options.get("scaler") or options.get("recorded"):
-        options["fixed_order"] = True
     for key in ("groups", "overrides"):
         for group in options.get(key, {}).values():
             group["price"] = group.get("price") or None
@@ -216,11 +228,8 @@ def _enable_proxies(config: dict[str, Any]) -> None:
 
 
 def _restore_controllers(config: dict[str, Any]) -> None:
-    """Controllers had no rate limit, and Karpenter had other rules."""
+    """Controllers had no rate limit."""
     config["cluster"].setdefault("controllers", {}).setdefault("client", None)
-    options = config["cluster"].get("autoscaling") or {}
-    if options.get("scaler") or options.get("recorded"):
-        options["former_disruption"] = True
 
 
 def _unset_overhead(config: dict[str, Any]) -> None:
@@ -247,21 +256,13 @@ def _restore_kueue(config: dict[str, Any]) -> None:
                 plugin["args"].setdefault("workloadPriorityClassDefaulting", False)
 
 
-def _restore_idle_syncs(config: dict[str, Any]) -> None:
-    """Under any fault, controllers made the syncs that have nothing to do."""
-    faults = config["cluster"].get("faults") or {}
-    if faults.get("schedule") or faults.get("rates"):
-        faults["idle_syncs"] = True
-
-
 _CONFIG_MIGRATIONS = (
     ((0, 3), _move_job_policies),
-    ((0, 11), _fix_scalers_order),
+    ((0, 11), _unset_prices),
     ((0, 12), _enable_proxies),
     ((0, 13), _restore_controllers),
     ((0, 15), _unset_overhead),
     ((0, 17), _keep_unfit_jobs),
     ((0, 18), _restore_kueue),
-    ((0, 18), _restore_idle_syncs),
 )
 """Each applies to the runs of the releases before its own."""

@@ -12,7 +12,6 @@ from ksched.features.autoscaling.cluster_autoscaler.autoscaler import SCALE_UP_D
 from ksched.features.autoscaling.descheduler.descheduler import Descheduler, Strategy
 from ksched.features.autoscaling.descheduler.options import DeschedulerOptions
 from ksched.features.autoscaling.fleet import Fleet
-from ksched.features.autoscaling.karpenter.former_disruption import FormerKarpenter
 from ksched.features.autoscaling.karpenter.karpenter import Karpenter
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
 from ksched.framework import SchedulerConfiguration
@@ -61,8 +60,7 @@ class Autoscaling:
             if any(plugin.job_stage == "topology" for plugin in configuration.declarations):
                 snapshot.on_new_pod.append(lambda pod: self.warnings.update(dict.fromkeys(unplanned_levels(pod))))
             if isinstance(fleet.scaler, KarpenterOptions):
-                model = FormerKarpenter if fleet.has_former_disruption else Karpenter
-                self.scaler = model(clock, port, snapshot, self.cloud, fleet, implied, streams.seed)
+                self.scaler = Karpenter(clock, port, snapshot, self.cloud, fleet, implied, streams.seed)
             else:
                 self.scaler = ClusterAutoscaler(clock, port, streams, snapshot, self.cloud, fleet.scaler, implied)
         self.cloud.changed = self._changed

@@ -49,8 +49,6 @@ class Fleet:
 
     Attributes:
         groups: The node groups.
-        has_fixed_order: Whether Karpenter draws no order of nodes and zones.
-        has_former_disruption: Whether Karpenter consolidates as in ksched 0.12.
         shapes: Their template nodes.
         scaler: The options of the autoscaler, if there is one.
         recorded: The pool of the trace behind each group that was derived from one.
@@ -69,8 +67,6 @@ class Fleet:
         self._settings = setup.scheduler.autoscaler if setup.scheduler else {}
         self._policy = (setup.scheduler and setup.scheduler.profiles[0].where) or "the policy"
         self.groups = options.groups
-        self.has_fixed_order = options.fixed_order
-        self.has_former_disruption = options.former_disruption
         self.recorded: dict[str, ScaledPool] = {}
         self.added: dict[str, AddedGroup] = {}
         self.reservations: list[Reservation] = []

@@ -14,7 +14,6 @@ from pydantic import (
     model_serializer,
     model_validator,
 )
-from pydantic.json_schema import SkipJsonSchema
 
 from ksched.common import limits
 from ksched.common.options import Options
@@ -124,10 +123,6 @@ class AutoscalingOptions(Options):
         "its end time; default: `resume` for the public traces of virtual machines, otherwise `restart`. If it "
         "equals `on_preemption`, an eviction costs exactly what a job policy's move does",
     )
-    fixed_order: SkipJsonSchema[bool] = False
-    """For stored runs up to 0.10: Karpenter tries the oldest node and the first of equal zones, and draws neither."""
-    former_disruption: SkipJsonSchema[bool] = False
-    """For stored runs up to 0.12: Karpenter consolidates by the rules of those releases."""
 
     @model_serializer(mode="wrap")
     def _without_unset(self, dump: SerializerFunctionWrapHandler) -> dict[str, Any]:
@@ -135,7 +130,7 @@ class AutoscalingOptions(Options):
         return {
             key: value
             for key, value in dump(self).items()
-            if value or key not in ("recorded", "overrides", "on_eviction", "fixed_order", "former_disruption")
+            if value or key not in ("recorded", "overrides", "on_eviction")
         }
 
     @property

@@ -6,7 +6,6 @@ import re
 from typing import Annotated
 
 from pydantic import BeforeValidator, ConfigDict, Field, model_validator
-from pydantic.json_schema import SkipJsonSchema
 
 from ksched.cluster.kubelet.execution.progress import Checkpoints
 from ksched.common import limits
@@ -116,12 +115,10 @@ class FaultsOptions(Options):
     checkpoints: tuple[Checkpoints, ...] = Field(
         (), description="checkpoint rules; the first match applies, and a lost pod without one loses all progress"
     )
-    idle_syncs: SkipJsonSchema[bool] = False
-    """For stored runs up to 0.17: node crashes alone make the control plane a subject of study."""
 
     @property
     def study_control_plane(self) -> bool:
         """Whether there is a fault other than the crash of a node that comes back."""
         is_permanent = any(entry.lasts is None for entry in self.schedule)
         is_other = any(entry.node_crash is None for entry in (*self.schedule, *self.rates))
-        return is_permanent or is_other or self.idle_syncs
+        return is_permanent or is_other

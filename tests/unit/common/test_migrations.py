@@ -63,12 +63,11 @@ def test_prices_are_comparable_from_release_11():
     assert [has_comparable_prices(facts(minor)) for minor in (10, 11, 12)] == [False, True, True]
 
 
-@pytest.mark.parametrize(("minor", "key"), [(10, "fixed_order"), (12, "former_disruption")])
-@pytest.mark.parametrize("options", [{"scaler": "karpenter"}, {"recorded": True}, {"groups": {}}])
-def test_an_autoscaler_keeps_its_former_rules(minor, key, options):
-    before, since = (implied_config(facts(one, {"autoscaling": options}))["cluster"] for one in (minor, minor + 1))
-    assert (key in before["autoscaling"]) == ("groups" not in options)
-    assert key not in since["autoscaling"]
+def test_stored_options_that_no_longer_exist_are_dropped():
+    autoscaling = {"recorded": True, "fixed_order": True, "former_disruption": True}
+    stored = facts(18, {"kubernetes": "1.35", "autoscaling": autoscaling, "faults": {"idle_syncs": False}})
+    cluster = implied_config(migrated_facts(stored))["cluster"]
+    assert cluster == {"kubernetes": "1.35", "autoscaling": {"recorded": True}, "faults": {}}
 
 
 def test_a_price_of_zero_stood_for_none():

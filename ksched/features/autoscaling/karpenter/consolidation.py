@@ -270,7 +270,7 @@ class Consolidation:
                     fits = partial(packing.could_be, claim)
                     allowed = launchable_offerings(offerings, replaced, claim.possible, fits)
                 else:
-                    allowed = self._valid_replacements(proposed)
+                    allowed = offerings.in_any_zone(proposed.replacements)
                 if not packing.narrow(claim, allowed):
                     return Kept.NO_SAVING
                 replacement = offerings.rows[packing.choose(claim, self._plugins)]
@@ -315,9 +315,6 @@ class Consolidation:
         if any(self._offerings.exceeds_limits(claim.row, self._going) for claim in packing.claims):
             return Kept.LIMITS
         return packing
-
-    def _valid_replacements(self, proposed: Command) -> BoolArray:
-        return self._offerings.in_any_zone(proposed.replacements)
 
     def _trial_key(self, candidates: Sequence[DisruptionCandidate], *, is_validation: bool) -> TrialKey:
         """Identify a trial without counting trials or reading the clock, so that skipping one changes no other."""

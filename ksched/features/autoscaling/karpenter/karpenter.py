@@ -88,8 +88,6 @@ class Budgets:
 class Karpenter:
     """``node_pools`` of the options over the node groups of the cloud."""
 
-    _consolidation_class = Consolidation
-
     def __init__(
         self,
         clock: Clock,
@@ -107,8 +105,7 @@ class Karpenter:
         self._snapshot = snapshot
         self._cloud = cloud
         self._options = options
-        ties = Ties(cloud, None if fleet.has_fixed_order else seed)
-        self._offerings = PoolOfferings(snapshot, cloud, options, fleet, ties)
+        self._offerings = PoolOfferings(snapshot, cloud, options, fleet, Ties(cloud, seed))
         self.plugins = ScalingPlugins(clock, snapshot, cloud, self._offerings, implied)
         self._ages = fleet.ages
         self._former_pools = fleet.former_pools
@@ -117,9 +114,7 @@ class Karpenter:
         """The batch's idle deadline and maximum deadline."""
         self._termination = Termination(clock, port, snapshot, cloud)
         self._going = self._termination.going
-        self._consolidation = self._consolidation_class(
-            clock, snapshot, cloud, options, self._offerings, self.plugins, self._going
-        )
+        self._consolidation = Consolidation(clock, snapshot, cloud, options, self._offerings, self.plugins, self._going)
         self.kept = self._consolidation.kept
         self.cycles = Cycles(snapshot, cloud, self._going)
         self._nomination = max(2 * options.batch_max_duration, 10 * SECOND)
@@ -317,12 +312,9 @@ class Karpenter:
         elif proposed.method is not Method.SINGLE:
             self._propose(Method(proposed.method + 1))
         if self._proposed is None:
-            self._pause()
+            self._rounds.restart()  # the polling period begins when a search ends
         else:
             self._rounds.changed()
-
-    def _pause(self) -> None:
-        self._rounds.restart()  # the polling period begins when a search ends
 
     def _execute(self, command: Command) -> None:
         for name in command.nodes:

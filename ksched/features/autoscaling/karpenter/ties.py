@@ -6,8 +6,6 @@ from collections.abc import Sequence
 from functools import cache, partial
 from itertools import filterfalse
 
-import numpy as np
-
 from ksched.common.randomness import Draws, draw, key
 from ksched.features.autoscaling.cloud import Cloud
 from ksched.tables import PodView
@@ -17,23 +15,19 @@ TrialKey = tuple[int | str, ...]
 
 
 class Ties:
-    """Sort keys for nodes and zones. Without a ``seed`` all are equal, so that the given order stays."""
+    """Sort keys for nodes and zones."""
 
-    def __init__(self, cloud: Cloud, seed: int | None) -> None:
+    def __init__(self, cloud: Cloud, seed: int) -> None:
         self._cloud = cloud
         self._seed = seed
-        self._rank = cache(partial(key, seed or 0, "node-name"))
+        self._rank = cache(partial(key, seed, "node-name"))
 
     def of_node(self, name: str) -> tuple[bool, int]:
         """Return a node's key. Starting machines come last."""
-        if self._seed is None:
-            return False, 0
         return self._is_starting(name), self._rank(name)
 
     def first_node(self, names: Sequence[str]) -> str:
         """Return the node with the least key."""
-        if self._seed is None:
-            return names[0]
         ranked = sorted(names, key=self._rank)
         return next(filterfalse(self._is_starting, ranked), ranked[0])
 
@@ -43,6 +37,4 @@ class Ties:
 
     def of_zones(self, zones: Draws, pod: PodView, trial: TrialKey) -> Draws:
         """Return the keys of some hashed zones for a machine's first pod. Each ``trial`` draws them anew."""
-        if self._seed is None:
-            return np.zeros_like(zones)
         return draw(key(self._seed, "zone", pod.key, *trial), zones)

@@ -8,6 +8,7 @@ from pydantic import ValidationError
 from ksched.features.autoscaling.karpenter.consolidation import DO_NOT_DISRUPT
 from ksched.features.autoscaling.options import AutoscalingOptions
 from ksched.features.autoscaling.snapshot import Trials
+from ksched.objects.wellknown import DELETION_COST
 from tests.unit.features.autoscaling.scaled import Scaled
 
 GROUPS = {
@@ -90,12 +91,13 @@ def test_a_node_whose_pods_fit_on_a_cheaper_one_is_replaced_once_that_is_there()
 
 
 def oversized(budget="100%", least=0, cores=(2, 1.9, 1.8)):
-    """Three large nodes each have a pod that fills a small one, and cannot join the others."""
+    """Three large nodes each have a pod that fills a small one, and cannot join the others. They are tried in order."""
     large = {"resources": {"cpu": 8, "memory": "8Gi"}, "start": 3, "min": least}
     groups = {"small": GROUPS["small"] | {"start_up": "90s"}, "large": GROUPS["large"] | large}
-    scaled = Scaled(groups, scaler=pool(budgets=[budget]), fixed_order=True)
+    scaled = Scaled(groups, scaler=pool(budgets=[budget]))
     for number, cpu in enumerate(cores):
-        scaled.add(f"p{number}", cpu=cpu, memory="8Gi", node_name=f"large-{number}")
+        cost = {DELETION_COST: str(number)}
+        scaled.add(f"p{number}", cpu=cpu, memory="8Gi", node_name=f"large-{number}", annotations=cost)
     return scaled
 
 

@@ -80,13 +80,12 @@ def test_the_zone_is_drawn_among_the_cheapest():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("is_fixed", "outcomes"), [(False, 2), (True, 1)])
-def test_the_seed_decides_between_equal_nodes(is_fixed, outcomes):
+def test_the_seed_decides_between_equal_nodes():
     kept = set()
     for seed in range(6):
-        scaled = Scaled({"one": offer(1, start=2)}, seed=seed, scaler="karpenter", fixed_order=is_fixed)
+        scaled = Scaled({"one": offer(1, start=2)}, seed=seed, scaler="karpenter")
         scaled.add("a", "b", cpu=1)
         scaled.run(90)
         (node,) = scaled.nodes
         kept.add(node)
-    assert len(kept) == outcomes
+    assert len(kept) == 2
