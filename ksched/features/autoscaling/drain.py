@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Mapping
 
 from ksched.cluster.apiserver.errors import ApiError
 from ksched.cluster.scaling_port import ScalingPort
@@ -12,7 +11,8 @@ from ksched.features.autoscaling.snapshot import ClusterSnapshot
 from ksched.objects.core.node import Node, Taint
 from ksched.objects.core.pod import Pod
 from ksched.objects.core.tolerations import NO_SCHEDULE
-from ksched.objects.wellknown import DELETION_COST
+from ksched.objects.machinery.selectors import label_integer
+from ksched.objects.wellknown import DELETION_COST, DISRUPTION_COST
 from ksched.sim.kernel import SECOND, Kernel
 from ksched.tables import PodView
 
@@ -124,14 +124,20 @@ def needs_a_node(pod: PodView) -> bool:
 
 
 def eviction_cost(pod: PodView) -> float:
-    """Compute a pod's eviction cost: 1, adjusted by its deletion cost and priority."""
-    cost = 1.0 + pod.priority / 2**25
-    if (deletion_cost := pod.annotations.get(DELETION_COST)) is not None:
-        with suppress(ValueError):  # ignore a non-numeric annotation
-            cost += float(deletion_cost) / 2**27
+    """Compute a pod's eviction cost: 1, adjusted by its annotated cost and priority (pkg/utils/disruption)."""
+    cost = 1.0 + pod.priority / 2**25 + _annotated_cost(pod.annotations) / 2**27
     return min(max(cost, -10.0), 10.0)
 
 
+def _annotated_cost(annotations: Mapping[str, str]) -> int:
+    """Read Karpenter's own annotation, or without it the deletion cost. Only a 32-bit integer counts."""
+    text = annotations.get(DISRUPTION_COST, annotations.get(DELETION_COST))
+    cost = None if text is None else label_integer(text)
+    if cost is None or not -(2**31) <= cost < 2**31:
+        return 0
+    return cost
+
+
 def disruption_cost(pods: Iterable[PodView]) -> float:
-    """Return Karpenter's cost of removing a node from which these pods have to move."""
+    """Return the cost against which Karpenter's policy Balanced weighs the saving, if these pods have to move."""
     return 1 + sum(max(0.0, eviction_cost(pod)) for pod in pods)

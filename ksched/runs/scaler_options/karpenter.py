@@ -1,4 +1,4 @@
-"""Options of Karpenter, with the defaults of its release 1.14 (pkg/apis/v1/nodepool.go, pkg/operator/options)."""
+"""Options of Karpenter, with the defaults of its release 1.16 (pkg/apis/v1/nodepool.go, pkg/operator/options)."""
 
 from __future__ import annotations
 
@@ -42,7 +42,8 @@ _LABEL_ALIASES = {
 _BALANCED = "ksched_plugins.scaling.balanced_consolidation:BalancedConsolidation"
 DEFAULT_POOL = "default"
 
-Reason = Literal["Empty", "Underutilized", "Drifted"]
+Reason = Literal["Empty", "Underutilized", "Drifted", "Unhealthy"]
+"""Why a node is disrupted. ``Unhealthy`` stands for node repair, which is not modelled."""
 
 
 class GroupTaint(Options):
@@ -114,7 +115,9 @@ class Budget(Options):
     model_config = ConfigDict(coerce_numbers_to_str=True)
 
     nodes: str = Field(default="10%", description="a number of nodes, or a share that is rounded up")
-    reasons: tuple[Reason, ...] = Field(default=(), description="the disruptions that it limits; default: all")
+    reasons: tuple[Reason, ...] = Field(
+        default=(), description="the disruptions that it limits; default: all but node repair (`Unhealthy`)"
+    )
     schedule: str | None = Field(default=None, description="when it begins to apply, as a crontab line in UTC")
     duration: Duration | None = Field(
         default=None, description="how long the budget applies after each `schedule` time"

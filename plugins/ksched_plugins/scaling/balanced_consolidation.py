@@ -24,7 +24,7 @@ class BalancedConsolidationArgs(PluginArgs):
 class BalancedConsolidation:
     """Consolidate only if the share of a pool's price that is saved is at least 1/k of the share that is disrupted.
 
-    Source: Karpenter 1.14, `consolidationPolicy: Balanced`
+    Source: Karpenter 1.16, `consolidationPolicy: Balanced`
     Measured: experiments/autoscalers
     """
 

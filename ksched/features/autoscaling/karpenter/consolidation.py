@@ -41,16 +41,15 @@ class DisruptionCandidate:
     name: str
     pool: str
     group: str
-    price: float
     pods: tuple[PodView, ...]
     cost: float
-    """Disruption cost: 1 plus the eviction cost of each pod."""
+    """The eviction costs of all its pods, including those of DaemonSets."""
     demand: Demand
 
     @property
     def is_empty(self) -> bool:
-        """Whether the node counts as empty."""
-        return self.cost <= 1
+        """Whether no pod would have to move."""
+        return not self.pods
 
 
 class Method(IntEnum):
@@ -127,7 +126,7 @@ class Consolidation:
             self.kept.note(name, reason)
             return None
         pods = tuple(filter(known.moving.__contains__, every))
-        return DisruptionCandidate(name, pool, group, self._cloud.price(group), pods, known.cost, known.demand)
+        return DisruptionCandidate(name, pool, group, pods, known.cost, known.demand)
 
     def _kept_by_pods(self, known: NodePods) -> Kept | None:
         now = self._clock.kernel.now
@@ -147,10 +146,9 @@ class Consolidation:
     ) -> Command | None:
         """Find the best command, if any, of the methods from the ``first`` on.
 
-        ``places`` are the nodes that pods may move to.
+        The ``candidates`` are tried in their order. ``places`` are the nodes that pods may move to.
         """
-        by_worth = sorted(candidates, key=lambda one: -one.price / one.cost)
-        if first is Method.EMPTY and (empty := [one for one in by_worth if one.is_empty]):
+        if first is Method.EMPTY and (empty := [one for one in candidates if one.is_empty]):
             empty = _within(empty, allowance("Empty"), lambda one: self._plugins.accept([one.name], one.pods))
             if empty:
                 return Command(Method.EMPTY, tuple(one.name for one in empty))
@@ -160,7 +158,7 @@ class Consolidation:
                 return command
         allowed = allowance("Underutilized")
         used = []
-        for one in by_worth:
+        for one in candidates:
             if not allowed.pools[one.pool] or allowed.groups[one.group] <= 0:
                 self.kept.note(one.name, Kept.POOL_BUDGET)
             elif self._may_move(one):

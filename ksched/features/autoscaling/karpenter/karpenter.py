@@ -15,7 +15,7 @@ from ksched.cluster.clock import Clock
 from ksched.cluster.controllers.jobs.cronjob import parse_timetable
 from ksched.cluster.priorities import PERIODIC
 from ksched.cluster.scaling_port import ScalingPort
-from ksched.features.autoscaling.cloud import Cloud
+from ksched.features.autoscaling.cloud import Cloud, Machine
 from ksched.features.autoscaling.drain import needs_a_node
 from ksched.features.autoscaling.fleet import Fleet
 from ksched.features.autoscaling.karpenter.claim_nodes import ClaimNodes
@@ -43,7 +43,7 @@ POLLING = 10 * SECOND
 VALIDATION = 15 * SECOND
 """Time for which a command must stay valid before it is executed."""
 _RECHECK = 300 * SECOND
-"""Upstream searches an unchanged cluster again after this time. Only a plugin's answer can differ then."""
+"""Upstream searches an unchanged cluster again after this time. The model does so only if a plugin refused."""
 _MICROSECOND = timedelta(microseconds=1)
 _NEVER = 1 << 62
 
@@ -254,7 +254,19 @@ class Karpenter:
             unexpecting = [name for name in drifted if self._nominated.get(name, 0) <= self._kernel.now]
             outdated = list(filter(None, map(self._drift_candidate, unexpecting)))
             allowance = partial(self._allowed, nodes)
-            return self._consolidation.find(self._candidates(nodes), outdated, allowance, places, first)
+            candidates = sorted(self._candidates(nodes), key=self._disruption_cost)
+            return self._consolidation.find(candidates, outdated, allowance, places, first)
+
+    def _disruption_cost(self, candidate: DisruptionCandidate) -> float:
+        """Scale the cost of a node's pods by the share of its life that is left: they have to move soon anyway."""
+        machine = self._cloud.present[candidate.name]
+        lifetime = self._lifetime(machine)
+        if lifetime is None:
+            return candidate.cost
+        left = lifetime - self._age(machine)
+        if left <= 0:
+            return 0.0
+        return candidate.cost * left / lifetime
 
     def _drift_candidate(self, name: str) -> DisruptionCandidate | None:
         return self._consolidation.candidate(name, has_deadline=self._grace_period(name) is not None)
@@ -329,17 +341,24 @@ class Karpenter:
         """Drain expired nodes regardless of the budgets; return the next expiry time."""
         due = []
         for machine in tuple(self._cloud.present.values()):
-            pool = self._pool_at_launch(machine.group)
-            after = None if pool is None else pool.expire_after
-            if machine.joining is None and after is not None:
-                expiry = machine.ordered - self._ages.get(machine.name, 0) + after
-                if expiry > self._kernel.now:
-                    due.append(expiry)
+            lifetime = self._lifetime(machine)
+            if machine.joining is None and lifetime is not None:
+                left = lifetime - self._age(machine)
+                if left > 0:
+                    due.append(self._kernel.now + left)
                 elif machine.name not in self._going:
                     self._termination.mark(machine.name)
                     self._remove([machine.name])
                     self._pod_waits()  # this node's pods will soon be pending
         return min(due, default=None)
+
+    def _lifetime(self, machine: Machine) -> int | None:
+        """Return the age at which a machine expires, or None for never."""
+        pool = self._pool_at_launch(machine.group)
+        return None if pool is None else pool.expire_after
+
+    def _age(self, machine: Machine) -> int:
+        return self._kernel.now - machine.ordered + self._ages.get(machine.name, 0)
 
     def _remove(self, names: Sequence[str]) -> None:
         for name in names:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from ksched.cluster.clock import Clock
 from ksched.features.autoscaling.cloud import Cloud
-from ksched.features.autoscaling.drain import disruption_cost, needs_a_node
+from ksched.features.autoscaling.drain import eviction_cost, needs_a_node
 from ksched.features.autoscaling.karpenter.capacity import Demand
 from ksched.features.autoscaling.karpenter.termination import is_held_by_budget, protected_until
 from ksched.features.autoscaling.snapshot import ClusterSnapshot
@@ -67,7 +67,7 @@ class NodePodsCache:
             protected_until=max((protected_until(pod.pod, self._clock) for pod in pods), default=0),
             is_held_by_budget=bool(budgets) and any(is_held_by_budget(pod.pod, objects) for pod in pods),
             moving=frozenset(moving),
-            cost=disruption_cost(moving),
+            cost=sum(map(eviction_cost, pods)),
             demand=Demand(self._snapshot, moving),
         )
         return known

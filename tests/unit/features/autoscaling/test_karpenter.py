@@ -8,8 +8,11 @@ from pydantic import ValidationError
 from ksched.features.autoscaling.karpenter.consolidation import DO_NOT_DISRUPT
 from ksched.features.autoscaling.options import AutoscalingOptions
 from ksched.features.autoscaling.snapshot import Trials
-from ksched.objects.wellknown import DELETION_COST
-from tests.unit.features.autoscaling.scaled import Scaled
+from ksched.objects import Pod
+from ksched.objects.wellknown import DELETION_COST, DISRUPTION_COST
+from ksched.sim.kernel import HOUR
+from ksched.testing import make_pod
+from tests.unit.features.autoscaling.scaled import JOB, Scaled
 
 GROUPS = {
     "small": {"resources": {"cpu": 2, "memory": "8Gi"}, "max": 9, "price": 1, "start_up": "30s"},
@@ -116,6 +119,77 @@ def test_a_node_waits_if_its_pod_would_take_the_machine_that_starts_for_another(
     scaled = oversized(cores=(1.8, 1.9, 2))
     scaled.run(100)
     assert orders(scaled) == [("small", 25)], "larger pods are packed first"
+
+
+def first_to_go(scaled):
+    """Return the first node that Karpenter disrupts."""
+    scaled.run(30)
+    (node,) = scaled.scaling.scaler._going
+    return node
+
+
+def two_full_nodes(first=None, second=None):
+    """Each of two large nodes could be replaced by a small one, but only one at a time."""
+    large = GROUPS["large"] | {"resources": {"cpu": 8, "memory": "8Gi"}, "start": 2}
+    scaled = Scaled({"small": GROUPS["small"], "large": large}, scaler=pool(budgets=["1"]))
+    for number, annotations in enumerate((first, second)):
+        scaled.add(f"p{number}", cpu=1, memory="8Gi", node_name=f"large-{number}", annotations=annotations or {})
+    return scaled
+
+
+def test_the_node_with_fewer_pods_is_tried_first_whatever_it_costs():
+    scaled = Scaled(with_sizes(small=1, large=1), scaler=pool(budgets=["1"]))
+    scaled.add("a", "b", cpu=1.9, node_name="large-0")
+    scaled.add("c", cpu=1.9, node_name="small-0")
+    scaled.run(30)
+    assert scaled.evicted == ["c"]
+    assert orders(scaled) == []
+
+
+@pytest.mark.parametrize(
+    ("dearer", "cheaper"),
+    [
+        ({DELETION_COST: "1"}, {}),
+        ({}, {DELETION_COST: "-1"}),
+        ({DISRUPTION_COST: "-200000000"}, {DISRUPTION_COST: "-300000000"}),
+        ({DISRUPTION_COST: "1", DELETION_COST: "-5"}, {}),
+        ({DISRUPTION_COST: "1"}, {DISRUPTION_COST: "2147483648", DELETION_COST: "5"}),
+    ],
+)
+def test_annotations_decide_which_node_is_tried_first(dearer, cheaper):
+    assert first_to_go(two_full_nodes(dearer, cheaper)) == "large-1"
+    assert first_to_go(two_full_nodes(cheaper, dearer)) == "large-0"
+
+
+@pytest.mark.parametrize(("days", "expected"), [(14, "large-1"), (16, "large-0")])
+def test_two_pods_count_as_one_after_half_of_their_nodes_life(days, expected):
+    scaled = two_full_nodes()
+    scaled.add("second", cpu=1, memory=0, node_name="large-0")
+    scaled.scaling.scaler._ages["large-0"] = days * 24 * HOUR
+    assert first_to_go(scaled) == expected
+
+
+def test_the_pods_of_daemon_sets_count_towards_the_order():
+    scaled = two_full_nodes(second={DELETION_COST: "1"})
+    daemon = make_pod("agent", cpu=0, memory=0, node_name="large-0").to_dict()
+    daemon["metadata"]["ownerReferences"] = [JOB | {"apiVersion": "apps/v1", "kind": "DaemonSet"}]
+    scaled.cluster.client.create(Pod.model_validate(daemon))
+    assert first_to_go(scaled) == "large-1"
+
+
+def test_a_node_whose_pods_cost_nothing_to_evict_is_not_empty():
+    scaled = Scaled(with_sizes(small=1), scaler=pool(consolidation_policy="WhenEmpty"))
+    scaled.add("a", "b", cpu=0.5, annotations={DELETION_COST: "-2147483647"})
+    scaled.run(120)
+    assert scaled.nodes == ["small-0"]
+    assert not scaled.evicted
+
+
+@pytest.mark.parametrize(("reasons", "left"), [(["Unhealthy"], []), (["Unhealthy", "Empty"], ["small-0"])])
+def test_a_budget_for_node_repair_limits_nothing_else(reasons, left):
+    scaled = Scaled(with_sizes(small=1), scaler=pool(budgets=[{"nodes": "0", "reasons": reasons}]))
+    scaled.run(120)
+    assert scaled.nodes == left
 
 
 def test_the_next_method_follows_a_failed_validation_at_once():
