@@ -16,6 +16,7 @@ from ksched.features.autoscaling.karpenter.catalogue import Catalogue
 from ksched.features.autoscaling.karpenter.instance_types import RecordedMachine
 from ksched.features.autoscaling.karpenter.node_pools import (
     ChosenPool,
+    in_order,
     todays_pools,
     with_experiment,
     with_other_groups,
@@ -152,6 +153,8 @@ class Fleet:
             manifests = recorded_node_pools(trace.whole or trace)
         is_described = bool(table or manifests) or any(pool.has_template for pool in scaler.pools.values())
         if not (is_described or self._settings.get("pools")):  # the pools are only lists of groups
+            ordered = {name: scaler.pools[name] for name in in_order(scaler.pools)}
+            self.scaler = scaler.model_copy(update={"pools": ordered})
             return
         chosen = self._choose_pools(scaler, manifests, is_described)
         ages = self._ages_by_group()

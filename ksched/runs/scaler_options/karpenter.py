@@ -157,7 +157,9 @@ class NodePool(Options):
     )
     labels: dict[str, str] = Field(default_factory=dict, description="further labels of its nodes")
     taints: tuple[GroupTaint, ...] = Field(default=(), description="further taints of its nodes")
-    weight: int = Field(0, ge=0, le=100, description="pools of higher weight are tried first")
+    weight: int = Field(
+        0, ge=0, le=100, description="pools of higher weight are tried first, then those whose names sort later"
+    )
     limits: dict[str, str | int | float] = Field(
         default_factory=dict, description="limits on the pool's total capacity: `{cpu: 1000, nodes: 20}`"
     )

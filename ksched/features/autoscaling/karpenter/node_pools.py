@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
 from ksched.common.documents import Document
@@ -112,10 +112,19 @@ def with_policy(
     return pools
 
 
-def in_order(pools: Mapping[str, ChosenPool]) -> Iterable[str]:
-    """Order pools as Karpenter tries them: by descending weight and name. Guessed weights keep their guessed order."""
-    names = [name for name in pools if name != _OTHERS]
-    if all(pools[name].pool.is_manifest for name in names):
-        names.sort(reverse=True)
-    names += pools.keys() - names
-    return sorted(names, key=lambda name: -pools[name].pool.weight)
+def in_order(pools: Mapping[str, NodePool], guessed: Sequence[str] = ()) -> list[str]:
+    """Order pools as Karpenter tries them: by descending weight, and then name (pkg/utils/nodepool).
+
+    Among equal weights, the ``guessed`` ones come first, as listed, and the groups that have no NodePool last.
+    """
+    names = [*guessed, *sorted(pools.keys() - {*guessed, _OTHERS}, reverse=True)]
+    if _OTHERS in pools:
+        names.append(_OTHERS)
+    return sorted(names, key=lambda name: -pools[name].weight)
+
+
+def guessed_order(pools: Mapping[str, ChosenPool]) -> list[str]:
+    """List today's pools, the largest first, if the weight of any is unknown. Their sizes then stand for weights."""
+    if all(chosen.source != "guessed" for chosen in pools.values()):
+        return []
+    return [name for name, chosen in pools.items() if chosen.before is not None]

@@ -48,7 +48,7 @@ class PoolOfferings(Offerings):
     """The offerings in the order of preference, with the NodePools as masks over them.
 
     Attributes:
-        pools: The offerings of each pool, by descending weight.
+        pools: The offerings of each pool, in the order in which the pools are tried.
         is_offered: Whether an offering is in any pool, and has not ``drifted`` from it.
         is_spot: Whether its capacity type is spot.
         is_reserved: Whether it is reserved.
@@ -73,7 +73,7 @@ class PoolOfferings(Offerings):
         owners = [options.pool_of(group) for group in self.groups]
         self.pools: dict[str, BoolArray] = {}
         self._limits: dict[str, dict[str, int]] = {}
-        for name, pool in sorted(options.node_pools.items(), key=lambda entry: -entry[1].weight):
+        for name, pool in options.node_pools.items():
             self.pools[name] = np.array([owner == name for owner in owners])
             self._limits[name] = {key: amount(key, Quantity.parse(limit)) for key, limit in pool.limits.items()}
         self.is_offered: BoolArray = np.array([owner is not None for owner in owners])

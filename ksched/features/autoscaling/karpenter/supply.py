@@ -18,7 +18,7 @@ from ksched.features.autoscaling.karpenter.instance_labels import (
     is_set_by_provider,
 )
 from ksched.features.autoscaling.karpenter.instance_types import ARCHITECTURE, Source
-from ksched.features.autoscaling.karpenter.node_pools import ChosenPool, in_order, taints_of
+from ksched.features.autoscaling.karpenter.node_pools import ChosenPool, guessed_order, in_order, taints_of
 from ksched.features.autoscaling.options import NodeGroup
 from ksched.features.autoscaling.recorded import UNBOUNDED, unused_name
 from ksched.objects import Node
@@ -74,7 +74,8 @@ class Supply:
         self.drifted: set[str] = set()
         self.rows: list[dict[str, Any]] = []
         self.warnings: list[WarningRecord] = []
-        self._chosen = {name: chosen[name] for name in in_order(chosen)}
+        order = in_order({name: one.pool for name, one in chosen.items()}, guessed_order(chosen))
+        self._chosen = {name: chosen[name] for name in order}
         self._given = shapes
         self._lacking: dict[str, set[str]] = {name: set() for name in chosen}
         self._oldest = oldest
