@@ -2,6 +2,7 @@
 
 Each Guaranteed pod competes with two groups. That of the Burstable pods weighs as much as their requests together, and
 that of all BestEffort pods has the least weight. What one leaves goes to the others at its level.
+The weights are those of cgroup v2, which are whole numbers, so small requests weigh alike.
 """
 
 from __future__ import annotations
@@ -17,13 +18,16 @@ from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.resources import CPU, pod_requests
 from ksched.tables.arrays import BoolArray, FloatArray
 
-_MIN_SHARES = 2.0
-_SHARES_PER_MILLICORE = 1.024
+_MIN_SHARES = 2
+_MAX_SHARES = 262_144
+_SHARES_PER_CORE = 1024
+_MIN_WEIGHT = 1
+_MAX_WEIGHT = 10_000
 
 
 class _Cgroup(NamedTuple):
     qos: str
-    shares: float
+    millicores: float
 
 
 _CGROUPS: IdentityCache[PodSpec, _Cgroup] = IdentityCache()
@@ -32,7 +36,16 @@ _CGROUPS: IdentityCache[PodSpec, _Cgroup] = IdentityCache()
 def _cgroup(spec: PodSpec) -> _Cgroup:
     if known := _CGROUPS.get(spec):
         return known
-    return _CGROUPS.put(spec, _Cgroup(qos_class(spec), pod_requests(spec).get(CPU, 0) * _SHARES_PER_MILLICORE))
+    return _CGROUPS.put(spec, _Cgroup(qos_class(spec), pod_requests(spec).get(CPU, 0)))
+
+
+def _weights(millicores: FloatArray) -> FloatArray:
+    """Convert requests to ``cpu.weight``, as the kubelet does (``MilliCPUToShares`` and ``getCPUWeight``).
+
+    Container runtimes have another formula, but that only divides a pod's part among its containers.
+    """
+    shares = np.clip(millicores * _SHARES_PER_CORE // 1000, _MIN_SHARES, _MAX_SHARES)
+    return _MIN_WEIGHT + (shares - _MIN_SHARES) * (_MAX_WEIGHT - _MIN_WEIGHT) // (_MAX_SHARES - _MIN_SHARES)
 
 
 def share_cpu(
@@ -48,29 +61,31 @@ def share_cpu(
     """
     cgroups = list(map(_cgroup, specs))
     classes = np.array([cgroup.qos for cgroup in cgroups])
-    shares = np.array([[cgroup.shares] for cgroup in cgroups]) * np.broadcast_to(is_present, demand.shape)
+    requests = np.array([[cgroup.millicores] for cgroup in cgroups], np.float64) * np.broadcast_to(
+        is_present, demand.shape
+    )
     if len({cgroup.qos for cgroup in cgroups}) == 1:
-        return _fill(demand, shares, capacity)
+        return _fill(demand, requests, capacity)
     guaranteed = classes == "Guaranteed"
     groups = [classes == "Burstable", classes == "BestEffort"]
     top_demand = np.vstack([*(demand[group].sum(axis=0) for group in groups), demand[guaranteed]])
-    top_shares = np.vstack([shares[groups[0]].sum(axis=0), np.zeros_like(capacity), shares[guaranteed]])
-    top = _fill(top_demand, top_shares, capacity)
+    top_requests = np.vstack([requests[groups[0]].sum(axis=0), np.zeros_like(capacity), requests[guaranteed]])
+    top = _fill(top_demand, top_requests, capacity)
     served = np.empty_like(demand)
     served[guaranteed] = top[len(groups) :]
     for group, granted in zip(groups, top, strict=False):
-        served[group] = _fill(demand[group], shares[group], granted)
+        served[group] = _fill(demand[group], requests[group], granted)
     return served
 
 
-def _fill(demand: FloatArray, shares: FloatArray, capacity: FloatArray) -> FloatArray:
-    """Return the weighted max-min fair allocation of each column."""
-    shares = np.maximum(shares, _MIN_SHARES)
-    order = (demand / shares).argsort(axis=0, kind="stable"), np.arange(demand.shape[1])
+def _fill(demand: FloatArray, requests: FloatArray, capacity: FloatArray) -> FloatArray:
+    """Return the max-min fair allocation of each column among sibling cgroups, which their requests weight."""
+    weights = _weights(requests)
+    order = (demand / weights).argsort(axis=0, kind="stable"), np.arange(demand.shape[1])
     # If the most modest ones have all that they want, the others divide the rest. The highest such level holds.
     left = capacity - (demand[order].cumsum(axis=0) - demand[order])
-    level = (left / shares[order][::-1].cumsum(axis=0)[::-1]).max(axis=0, initial=0)
-    offered = level * shares
+    level = (left / weights[order][::-1].cumsum(axis=0)[::-1]).max(axis=0, initial=0)
+    offered = level * weights
     return np.where(offered > demand * (1 - 1e-12), demand, offered)
 
 

@@ -82,10 +82,23 @@ def spec(cpu=None, *, is_guaranteed=False):
 
 def test_all_best_effort_pods_share_the_least_weight():
     served = share_cpu_now([spec("100m"), *[spec()] * 50], [2000] * 51, 2000)
-    assert served == pytest.approx([2000 * 102.4 / 104.4, *[2000 * 2 / 104.4 / 50] * 50])
+    assert served == pytest.approx([2000 * 4 / 5, *[2000 / 5 / 50] * 50])
+
+
+@pytest.mark.parametrize(
+    ("cpu", "weight"), [("1m", 1), ("28m", 1), ("29m", 2), ("1", 39), ("256", 10_000), ("300", 10_000)]
+)
+def test_a_request_has_the_weight_that_the_kubelet_gives_it(cpu, weight):
+    other, least = share_cpu_now([spec(cpu), spec("1m")], [1000, 1000], 1000)
+    assert other / least == pytest.approx(weight)
+
+
+def test_the_burstable_class_has_the_weight_of_its_summed_requests():
+    specs = [spec("1", is_guaranteed=True), *[spec("10m")] * 10]
+    assert share_cpu_now(specs, [4300] * 11, 4300) == pytest.approx([3900, *[40] * 10]), "100m weigh 4, not 10"
 
 
 def test_what_a_burstable_pod_leaves_stays_in_its_class():
     specs = [spec("1", is_guaranteed=True), spec("1"), spec("2")]
-    assert share_cpu_now(specs, [4000, 4000, 0], 4000) == pytest.approx([1000, 3000, 0])
+    assert share_cpu_now(specs, [4000, 4000, 0], 4000) == pytest.approx([4000 * 39 / 157, 4000 * 118 / 157, 0])
     assert share_cpu_now(specs, [4000, 500, 0], 4000) == pytest.approx([3500, 500, 0])
