@@ -17,7 +17,7 @@ from ksched.objects.kinds import KINDS
 from ksched.traces.trace import MANIFEST
 
 STANDARD_INPUT = Path("-")
-SINFO_HINT = "export with: sinfo -N -o '%N|%R|%c|%m|%G|%f'"
+SINFO_HINT = "export with: sinfo -a -N -o '%N|%R|%c|%m|%G|%f'"
 _TO_CSV = "ksched does not read it; convert it to CSV with the columns job, submit, start, end, nodes, cpu, memory, gpu"
 _NUMBER = r"-?[\d.]+"
 _IMPORT = "run: ksched traces import FILE"

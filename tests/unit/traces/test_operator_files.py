@@ -69,7 +69,7 @@ def test_sacct_and_sinfo(tmp_path, text):
     ("jobs", "nodes", "named"),
     [
         (fixed_width(SACCT, 20), SINFO, "AllocTRES"),
-        (SACCT, SINFO.replace("128", "128+"), "sinfo -N"),
+        (SACCT, SINFO.replace("128", "128+"), "sinfo -a -N"),
         (SACCT, SINFO.replace("08-09", "1-999999999"), "1,000,000"),
         ("Job Id: 1.head\n    Job_Name = a\n", SINFO, "PBS"),
         ('# log\n"JOB_FINISH" "10.1" 1772442000 1\n', SINFO, "LSF"),

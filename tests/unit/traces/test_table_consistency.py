@@ -260,7 +260,7 @@ def test_line_breaks_in_sacct_fields_keep_rows_and_line_numbers(tmp_path, field,
     ("text", "command"),
     [
         ("1 100 -1 600 4" + " -1" * 13 + "\n", "traces convert swf"),
-        ("ClusterName=a\nNodeName=n[1-4] CPUs=16\n", "sinfo -N"),
+        ("ClusterName=a\nNodeName=n[1-4] CPUs=16\n", "sinfo -a -N"),
         ('{"kind":"Event","apiVersion":"audit.k8s.io/v1"}\n', "traces convert audit-log"),
         ("NODELIST|CPUS\nn1|4\n", "--nodes"),
     ],
