@@ -1,6 +1,7 @@
 """Evictions without a reason in the series, the labels of drained nodes, and stores that hold several clusters."""
 
 import json
+from urllib.parse import quote_plus
 from zlib import crc32
 
 import pytest
@@ -12,7 +13,7 @@ from tests.conftest import require
 from tests.prometheus.cluster import BEGIN, node, pod, stamp
 from tests.prometheus.exporter import karpenter_scrapes, merged, scrapes, states
 from tests.prometheus.reading import pods_of, read, warnings_of
-from tests.prometheus.server import backfill, prometheus
+from tests.prometheus.server import backfill, forward, http_server, prometheus
 
 pytestmark = pytest.mark.slow
 TIMES = range(BEGIN + 10, BEGIN + 1200, 60)
@@ -129,3 +130,20 @@ def test_two_clusters_are_told_apart_by_any_label_although_their_nodes_have_the_
         convert()
     assert convert("stage=prod").pods.num_rows == history.pods.num_rows
     assert convert("stage=~.*").pods.num_rows > history.pods.num_rows
+
+
+def test_a_label_with_dots_tells_clusters_apart(served, history):
+    def renamed(request):
+        """Serve the label stage under another name. Prometheus refuses that name wherever it lacks its quotes."""
+        path = request.path.replace(quote_plus('"otel.stage"'), "stage")
+        status, body = forward(served["address"], path)
+        return status, body.replace(b'"stage":', b'"otel.stage":')
+
+    def convert(*selectors):
+        return read_prometheus(address, selectors=["cluster=two", *selectors], since="1h", until=stamp(1300))
+
+    with http_server(renamed) as address:
+        with pytest.raises(InputError, match=r'--select otel.stage=prod; .* --select "otel.stage=~.\*"'):
+            convert()
+        assert convert("otel.stage=prod").pods.num_rows == history.pods.num_rows
+        assert convert("otel.stage=~.*").pods.num_rows > history.pods.num_rows

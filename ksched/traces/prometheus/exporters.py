@@ -12,7 +12,7 @@ from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
 from ksched.common import nouns
 from ksched.common.shell import quoted
 from ksched.errors import InputError
-from ksched.traces.prometheus.queries import Queries, Span, own_label
+from ksched.traces.prometheus.queries import Queries, Span, name_in_option, name_in_query, own_label
 
 _OWN_LABELS = "uid,namespace,pod,node,host_ip,pod_ip,created_by_kind,created_by_name,priority_class,host_network"
 _TARGETS = f"count without ({_OWN_LABELS},exported_namespace,exported_pod,exported_node) "
@@ -45,8 +45,8 @@ def require_one_cluster(queries: Queries, span: Span) -> None:
         return
     choices = {name: [{exporter[at] for exporter in cluster} for cluster in clusters] for at, name in enumerate(names)}
     name = min(names, key=lambda name: (*_ambiguity(choices[name]), name == "instance"))
-    if f'{name}=~".*"' not in queries.selected:
-        advice = f"; if they are one cluster, give --select '{name}=~.*'"
+    if f'{name_in_query(name)}=~".*"' not in queries.selected:
+        advice = f"; if they are one cluster, give --select {quoted(name_in_option(name) + '=~.*')}"
         raise _several_clusters(queries, name, choices[name], advice)
 
 
@@ -54,7 +54,7 @@ def _clusters(queries: Queries, names: Sequence[str], pieces: Sequence[Span]) ->
     """Group the exporters that have pods on nodes."""
 
     def rows(metric: str, identifier: str) -> Iterator[tuple[_Exporter, str, str]]:
-        grouping = ",".join([*names, "node", "exported_node", identifier])
+        grouping = ",".join([*map(name_in_query, names), "node", "exported_node", identifier])
         query = f"count by ({grouping}) (count_over_time({metric}{{$selected}}[$range]))"
         for piece in pieces:
             for labels, _ in queries.over(query, piece):
@@ -98,5 +98,5 @@ def _several_clusters(queries: Queries, name: str, values: Sequence[Collection[s
     texts = sorted("|".join(sorted(own)) or '""' for own in values)
     operator = "=~" if "|" in texts[0] else "="
     message = f"has {len(texts):,} clusters: {nouns.first_of(texts, 10)}"
-    hint = f"choose one, such as --select {quoted(name + operator + texts[0])}{advice}"
+    hint = f"choose one, such as --select {quoted(name_in_option(name) + operator + texts[0])}{advice}"
     return InputError(message, where=queries.address, hint=hint)

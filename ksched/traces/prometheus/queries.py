@@ -36,7 +36,12 @@ _SHORTEST_PIECE_S = 60
 _DIGEST = re.compile("[0-9a-f]{32}")
 _KEPT_S = 24 * 3600
 """How long the answers of an interrupted conversion remain."""
-_MATCHER = re.compile(r"""\s*([A-Za-z_]\w*)\s*(=~|!~|!=|=)\s*(?:"((?:[^"\\]|\\.)*)"|'([^']*)'|([^,"']*))\s*(?:,|$)""")
+_CLASSIC_NAME = re.compile("[A-Za-z_][A-Za-z0-9_]*")
+"""The label names that PromQL takes without quotes. Before Prometheus 3, there were no others."""
+_BARE_NAME = re.compile(r"""[^\s=!~,"'`{}]+""")
+"""Those that ``--select`` takes without quotes."""
+_QUOTED = r"""\"(?:[^"\\]|\\.)*"|'[^']*'"""
+_MATCHER = re.compile(rf"""\s*({_QUOTED}|{_BARE_NAME.pattern})\s*(=~|!~|!=|=)\s*({_QUOTED}|[^,"']*)\s*(?:,|$)""")
 
 Labels = Mapping[str, str]
 _Request = tuple[str, dict[str, str]]
@@ -74,17 +79,37 @@ def matchers(selectors: Sequence[str]) -> str:
         position = 0
         while position < len(text):
             match = _MATCHER.match(text, position)
-            if match is None:
+            if match is None or not match[1].strip("\"'"):
                 raise InputError(
                     f"expected LABEL=VALUE, not {selector!r}", where="--select", hint="such as cluster=prod"
                 )
-            name, operator, quoted, *plain = match.groups()
-            value = f'"{quoted}"'
-            if quoted is None:
-                value = json.dumps("".join(filter(None, plain)).strip(), ensure_ascii=False)
-            parsed.append(f"{name}{operator}{value}")
+            name, operator, value = match.groups()
+            parsed.append(_unquoted_if_classic(_as_string(name)) + operator + _as_string(value))
             position = match.end()
     return ",".join(parsed)
+
+
+def name_in_query(name: str) -> str:
+    """Write a label's name for PromQL."""
+    return _unquoted_if_classic(json.dumps(name, ensure_ascii=False))
+
+
+def name_in_option(name: str) -> str:
+    """Write a label's name for ``--select``."""
+    return name if _BARE_NAME.fullmatch(name) else name_in_query(name)
+
+
+def _as_string(text: str) -> str:
+    """Convert a name or value of ``--select`` to a string of PromQL. One in double quotes has its escapes already."""
+    if text.startswith('"'):
+        return text
+    return json.dumps(text.strip("'").strip(), ensure_ascii=False)
+
+
+def _unquoted_if_classic(string: str) -> str:
+    """Drop the quotes of a name that needs none, since Prometheus 2 would refuse them."""
+    name = string[1:-1]
+    return name if _CLASSIC_NAME.fullmatch(name) else string
 
 
 class Queries:
