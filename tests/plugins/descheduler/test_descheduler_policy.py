@@ -275,6 +275,21 @@ def test_a_fault_is_reported_with_its_line(tmp_path, wrong, line, message):
     assert line in (tmp_path / "play.yaml").read_text().splitlines()[number - 1]
 
 
+@pytest.mark.parametrize("version", ["v1alpha1", "v1alpha2"])
+@pytest.mark.parametrize("route", ["manifest", "key", "file"])
+def test_the_layout_of_v1alpha1_is_called_outdated(tmp_path, version, route):
+    strategies = {"RemoveDuplicates": {"enabled": True}}
+    old = {"apiVersion": f"descheduler/{version}", "kind": "DeschedulerPolicy", "strategies": strategies}
+    (tmp_path / "old.yaml").write_text(yaml.safe_dump(old))
+    documents = {
+        "manifest": [{"for": "1m"}, old],
+        "key": [{"autoscaling": {"descheduler": old}}],
+        "file": [{"autoscaling": {"descheduler": "old.yaml"}}],
+    }
+    with pytest.raises(InputError, match=r"outdated layout.*v1alpha2.*`strategies` with `profiles`"):
+        played(tmp_path, *documents[route])
+
+
 def test_a_scenario_has_one_policy_from_its_start(tmp_path):
     with pytest.raises(InputError, match="whole scenario"):
         played(tmp_path, {"for": "5m"}, {"at": "1m"}, policy(profile()))

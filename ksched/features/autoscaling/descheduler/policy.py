@@ -221,6 +221,20 @@ class _Profile(CamelOptions):
         return DeschedulerProfile(strategies=strategies, evictor=evictor.as_options())
 
 
+def _check_layout(policy: Any) -> None:
+    """Refuse the layout of v1alpha1, also if only its version was changed."""
+    if not isinstance(policy, Mapping):
+        return
+    if policy.get("apiVersion") == "descheduler/v1alpha1" or "strategies" in policy:
+        raise ValueError(
+            "this policy has the outdated layout of v1alpha1, which the descheduler dropped in 0.31: write "
+            "`apiVersion: descheduler/v1alpha2`, and replace `strategies` with `profiles`, such as "
+            "`profiles: [{name: main, pluginConfig: [{name: PodLifeTime, args: {maxPodLifeTimeSeconds: 600}}], "
+            "plugins: {deschedule: {enabled: [PodLifeTime]}}}]`. "
+            f"Keys such as `evictLocalStoragePods` and `nodeFit` become args of {_EVICTOR}"
+        )
+
+
 class DeschedulerPolicy(CamelOptions):
     """Upstream's policy, plus ``interval``, which upstream takes as a flag."""
 
@@ -237,6 +251,12 @@ class DeschedulerPolicy(CamelOptions):
     """Changes no eviction."""
     metrics_collector: Any = None
     metrics_providers: Any = None
+
+    @model_validator(mode="before")
+    @classmethod
+    def _has_current_layout(cls, policy: Any) -> Any:
+        _check_layout(policy)
+        return policy
 
     @model_validator(mode="after")
     def _usage_is_collected(self) -> DeschedulerPolicy:
@@ -297,6 +317,7 @@ def _translated(value: Any, info: ValidationInfo) -> Any:
     if isinstance(value, str):
         return {"policy": value}
     if isinstance(value, Mapping) and ("kind" in value or "apiVersion" in value):
+        _check_layout(value)  # otherwise its keys would be reported as unknown
         _check_keys(DeschedulerPolicy, value)
         return DeschedulerPolicy.model_validate(value, context=info.context).as_options()
     return value
