@@ -135,6 +135,24 @@ def test_another_name_adds_a_pool_with_its_own_labels_and_taints():
     assert len(fleet(manifest(template=template)).drifted) == 2
 
 
+@pytest.mark.parametrize("names", ["ab", "ba"])
+@pytest.mark.parametrize("template", [{}, {"labels": {"team": "ml"}}])
+@pytest.mark.parametrize(("weight_of_a", "bought"), [(0, "b"), (1, "a")])
+def test_of_equal_weights_the_later_name_is_tried_first(names, template, weight_of_a, bought):
+    groups = {name: machine(2, 1) for name in names}
+    pools = {name: {"groups": [name], **template} for name in names}
+    pools["a"]["weight"] = weight_of_a
+    scaled = Scaled(groups, scaler={"kind": "karpenter", "pools": pools})
+    scaled.add("p", cpu=1)
+    scaled.run(5)
+    assert [one.group for one in scaled.cloud.machines] == [bought]
+
+
+def test_new_pools_follow_a_guessed_one_by_descending_name():
+    pools = {name: {"requirements": []} for name in ("x", "z", "y")}
+    assert list(fleet({"autoscaler": {"pools": pools}}).scaler.pools) == ["general", "z", "y", "x"]
+
+
 def test_a_node_pool_does_not_apply_to_a_managed_group():
     managed = NODES[0] | {"name": "managed", "labels": "eks.amazonaws.com/nodegroup=system"}
     trace = edit_trace(from_jobs(JOBS, [*NODES, managed]), TraceEdits(prices="prices.csv"))
