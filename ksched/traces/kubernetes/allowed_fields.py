@@ -60,13 +60,15 @@ DISRUPTION_ANNOTATIONS = (
     "cluster-autoscaler.kubernetes.io/safe-to-evict",
     "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes",
     "cluster-autoscaler.kubernetes.io/scale-down-disabled",
+    "controller.kubernetes.io/pod-deletion-cost",
     "descheduler.alpha.kubernetes.io/evict",
     "descheduler.alpha.kubernetes.io/prefer-no-eviction",
+    "karpenter.sh/disruption-cost",
     "karpenter.sh/do-not-consolidate",
     "karpenter.sh/do-not-disrupt",
     "karpenter.sh/do-not-evict",
 )
-"""The annotations that say whether a pod may be evicted or a node removed."""
+"""The annotations that say whether a pod may be evicted or a node removed, and which pod goes first."""
 INDEX_FAILURES = "batch.kubernetes.io/job-index-failure-count"
 REQUEST_USES = "ksched.dev/request-uses"
 ARGO_CD_TRACKING = "argocd.argoproj.io/tracking-id"
@@ -81,7 +83,6 @@ ANNOTATIONS = (
     *(f"alibabacloud.com/gpu-{name}" for name in ("card-model", "count", "index", "milli")),
     "batch.kubernetes.io/job-completion-index",
     "cluster-autoscaler.kubernetes.io/pod-scale-up-delay",
-    "controller.kubernetes.io/pod-deletion-cost",
     *(f"deployment.kubernetes.io/{name}" for name in ("desired-replicas", "max-replicas", "revision")),
     *(f"ksched.dev/{name}" for name in ("deadline-s", "estimated-run-s", "requested-run-s", "gang", "gang-min")),
     *(f"ksched.dev/{name}" for name in ("job", "model", "recorded", "scaling", "submitted-size", "workload")),

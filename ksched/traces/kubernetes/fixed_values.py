@@ -15,7 +15,7 @@ from ksched.traces.kubernetes.submissions import LATE_LINKS
 
 _TEXTS = {
     "resized-pods": "pods that were resized in place keep their first requests",
-    "changed-pods": "pods whose labels or protections changed keep their first ones",
+    "changed-pods": "pods whose labels, protections or deletion costs changed keep their first ones",
     "changed-nodes": "nodes whose protections changed keep their first ones",
     "changed-node-pools": "NodePools were created, changed or deleted, but those at the end apply throughout",
     "changed-objects": "objects that changed have their last state throughout",

@@ -32,7 +32,7 @@ def requests_of(pod: Mapping[str, Any]) -> list[list[tuple[str, str]]]:
 
 
 def disruption_annotations(manifest: Mapping[str, Any]) -> Json:
-    """Return the annotations that say whether a pod may be evicted or a node removed."""
+    """Return the annotations that say whether a pod may be evicted or a node removed, and which pod goes first."""
     annotations = manifest["metadata"].get("annotations")
     return picked(annotations, DISRUPTION_ANNOTATIONS) if annotations else {}
 

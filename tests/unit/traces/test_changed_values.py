@@ -4,9 +4,10 @@ import pytest
 
 import ksched
 from ksched.objects import PodDisruptionBudget
+from ksched.objects.wellknown import DELETION_COST, DISRUPTION_COST
 from ksched.traces import load_trace
 from ksched.traces.edit.edits import TraceEdits, edit_trace
-from ksched.traces.kubernetes.recorded import budget_changes, recorded_objects
+from ksched.traces.kubernetes.recorded import budget_changes, origins_of, recorded_objects
 from ksched.traces.replicates import cut_window
 from tests.e2e.recordings import Recording
 from tests.unit.traces.test_history import REPLICA, convert, event, node, on, pod, stamp, started  # noqa: F401
@@ -141,6 +142,7 @@ RUNNING = on("a", pod("p", 1))
     [
         ([event(5, "patch", edited(RUNNING, labels={"role": "leader"}))], {"changed-pods": ("ml/p",)}),
         ([event(5, "patch", edited(RUNNING, annotations=PROTECTION))], {"changed-pods": ("ml/p",)}),
+        ([event(5, "patch", edited(RUNNING, annotations={DELETION_COST: "1"}))], {"changed-pods": ("ml/p",)}),
         ([event(5, "patch", edited(RUNNING, labels={"topology.kubernetes.io/zone": "a"}))], {}),
         ([event(5, "patch", on("a", pod("p", 1, "2")), "resize")], {"resized-pods": ("ml/p",)}),
         ([event(5, "patch", edited(node("a"), annotations=PROTECTION))], {"changed-nodes": ("a",)}),
@@ -157,3 +159,11 @@ RUNNING = on("a", pod("p", 1))
 def test_a_value_that_a_trace_keeps_once_is_named_if_it_changed(convert, events, warnings):  # noqa: F811
     trace = convert(event(0, "create", node("a")), *started(1, pod("p", 1)), *events)
     assert {warning.kind: warning.names for warning in trace.manifest.warnings} == warnings
+
+
+@pytest.mark.parametrize("key", [DELETION_COST, DISRUPTION_COST])
+def test_each_replica_keeps_its_own_cost(convert, key):  # noqa: F811
+    replicas = [edited(pod(f"web-{cost}", 1, owner=REPLICA), annotations={key: cost}) for cost in "12"]
+    trace = convert(event(0, "create", node("a")), *(line for one in replicas for line in started(1, one)))
+    assert [origins_of(trace).metadata(row)["annotations"] for row in (0, 1)] == [{key: "1"}, {key: "2"}]
+    assert trace.workloads.num_rows == 1
