@@ -127,12 +127,12 @@ class OwnUse(RunningPod):
 
 
 def test_a_node_without_enough_cpu_divides_it_by_requests():
-    # Of 4000: a wants less than its share and has it all; b and c divide the other 3500 as 1 to 2, by their requests.
+    # Of 4000: a wants less than its share and has it all; b and c divide the other 3500 by the weights 39 and 79.
     a, b, c = OwnUse("a", 1000, 500), OwnUse("b", 1000, 4000), OwnUse("c", 2000, 4000)
     assert speeds({"overload": True}, make_node("n0", cpu=4), a, b, c) == [
         1,
-        pytest.approx(3500 / 3 / 4000),
-        pytest.approx(2 * 3500 / 3 / 4000),
+        pytest.approx(3500 * 39 / 118 / 4000),
+        pytest.approx(3500 * 79 / 118 / 4000),
     ]
     assert speeds({"overload": True}, make_node("n0", cpu=16), a, b, c) == [1, 1, 1]
 

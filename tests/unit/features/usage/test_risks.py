@@ -26,11 +26,11 @@ def test_each_replica_of_a_deployment_has_its_own_series():
 
 
 def test_unserved_cpu_is_divided_by_requests():
-    # For 100 s they want 8 cores of 4. The requests give them 1 and 3.
+    # For 100 s they want 8 cores of 4. Their requests weigh 39 and 118, so the small one lacks 118/157 of its 4.
     small = Replica("small", {0: (1, 0), 400: (4, 0), 500: (1, 0)}, cpu=1)
     large = Replica("large", {0: (2, 0), 400: (4, 0), 500: (2, 0)}, cpu=3)
     result = replay(trace_of(small, large))
-    expected = [100 * 400 / 3500, 100 * 300 / 1300, 10]
+    expected = [100 * 400 / 3500, 100 * (400 * 118 / 157) / 1300, 10]
     assert values(result, "unserved_cpu", "unserved_cpu_worst", "overloaded_time") == pytest.approx(expected)
     assert result.table("node_usage")["cpu"].max() == 2
 

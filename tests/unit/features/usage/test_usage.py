@@ -90,7 +90,8 @@ def test_pods_on_an_overloaded_node_report_the_cpu_that_they_get():
     cluster.apply([make_pod(f"p{cores}", cpu=cores, annotations=wants) for cores in (1, 3)])
     cluster.run(MINUTE)
     view = NodeView(cluster.scheduler.cache.table)
-    assert view.pod_usage_samples(list(view.pods()), "cpu", [MINUTE]).tolist() == [[1000], [3000]]
+    samples = view.pod_usage_samples(list(view.pods()), "cpu", [MINUTE])
+    assert samples[:, 0] == pytest.approx([4000 * 39 / 157, 4000 * 118 / 157]), "the weights of one and three cores"
 
 
 def test_no_node_uses_more_cpu_than_it_has():
