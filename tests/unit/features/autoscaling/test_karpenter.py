@@ -132,8 +132,8 @@ def two_full_nodes(first=None, second=None):
     """Each of two large nodes could be replaced by a small one, but only one at a time."""
     large = GROUPS["large"] | {"resources": {"cpu": 8, "memory": "8Gi"}, "start": 2}
     scaled = Scaled({"small": GROUPS["small"], "large": large}, scaler=pool(budgets=["1"]))
-    for number, annotations in enumerate((first, second)):
-        scaled.add(f"p{number}", cpu=1, memory="8Gi", node_name=f"large-{number}", annotations=annotations or {})
+    for number, costs in enumerate((first, second)):
+        scaled.add(f"p{number}", cpu=1, memory="8Gi", node_name=f"large-{number}", annotations=costs or {})
     return scaled
 
 
