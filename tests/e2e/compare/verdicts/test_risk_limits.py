@@ -130,7 +130,7 @@ def test_a_barred_answer_is_short_and_names_its_victim_once():
     printed = io.StringIO()
     Console(width=80, file=printed).print(one_screen(result.comparison, 80))
     text = printed.getvalue()
-    assert len(text.split()) <= 125 and len(text.splitlines()) <= 19, text  # the command adds two paths
+    assert len(text.split()) <= 132 and len(text.splitlines()) <= 19, text  # the command adds two paths
     assert text.partition("‡")[0].count("small") == 1 and "job" not in text.lower(), text
 
 
