@@ -94,10 +94,10 @@ def last_placement(run):
     return [row for row in run.rows("decisions") if row["node"]][-1]
 
 
-def assert_simulated_again(run, baseline):
+def assert_inspected(run, baseline, *, is_reproduced=True):
     decision = last_placement(run)
     explained = ksched.explain_run(run.folder, decision["pod"], run_code=True)
-    assert not isinstance(explained, StoredExplanation)
+    assert isinstance(explained, StoredExplanation) != is_reproduced
     assert explained.decision.node == decision["node"]
     lived = json.loads(command("life", run.folder, "--pod", decision["pod"], "-o", "json"))
     assert decision["t_us"] in {event["t_us"] for event in lived["events"]}
@@ -157,10 +157,10 @@ def test_explain_simulates_a_run_with_prices_again(folder):
 
 
 @samples(NODE_POOLS)
-def test_explain_life_and_diff_simulate_a_run_under_a_node_pool_again(folder):
+def test_explain_life_and_diff_answer_for_a_run_under_earlier_rules_of_karpenter(folder):
     run = run_of(folder, "balanced", 0)
     assert last_placement(run)["node"] not in ksched.load_trace(folder / "trace").nodes["name"].to_pylist()
-    assert_simulated_again(run, run_of(folder, "today", 0))
+    assert_inspected(run, run_of(folder, "today", 0), is_reproduced=False)
 
 
 @samples(NODE_POOLS)
@@ -182,12 +182,12 @@ def test_a_stored_trace_keeps_its_usage(folder):
 def test_explain_life_and_diff_simulate_an_overloaded_run_again(folder):
     run = run_of(folder, "sized", 1)
     assert len(run.rows("memory_kills")) == 9
-    assert_simulated_again(run, run_of(folder, "default", 1))
+    assert_inspected(run, run_of(folder, "default", 1))
 
 
 @samples(TRAFFIC)
 def test_explain_life_and_diff_simulate_a_run_with_calls_again(folder):
-    assert_simulated_again(run_of(folder, "near", 1), run_of(folder, "default", 1))
+    assert_inspected(run_of(folder, "near", 1), run_of(folder, "default", 1))
 
 
 @samples(TRAFFIC)
@@ -201,7 +201,7 @@ def test_stored_traffic_is_drawn_between_its_zones(folder, tmp_path):
 def test_explain_life_and_diff_simulate_a_rollout_of_requests_again(folder):
     content_hash = ksched.load_trace(folder / "trace").content_hash
     assert content_hash == "0c69e00bcbb0a33f4866cf044f92c6fd29a9c37cdf5b204d6c30146fb65a2b9d"
-    assert_simulated_again(run_of(folder, "KRR", 1), run_of(folder, "packed", 1))
+    assert_inspected(run_of(folder, "KRR", 1), run_of(folder, "packed", 1))
 
 
 def requests_in(patches):
@@ -240,12 +240,12 @@ def test_request_counts_that_were_not_stored_are_replayed(folder):
 
 @samples(SERVICES)
 def test_explain_life_and_diff_simulate_a_drawn_order_again(folder):
-    assert_simulated_again(run_of(folder, "near", 1), run_of(folder, "default", 1))
+    assert_inspected(run_of(folder, "near", 1), run_of(folder, "default", 1))
 
 
 @samples(KARPENTER)
 def test_explain_life_and_diff_simulate_a_consolidation_again(folder):
-    assert_simulated_again(run_of(folder, "eager", 1), run_of(folder, "current", 1))
+    assert_inspected(run_of(folder, "eager", 1), run_of(folder, "current", 1))
 
 
 @samples(
@@ -269,7 +269,7 @@ def test_a_stored_trace_keeps_its_own_columns_speeds_and_signals(folder):
     indirect=["folder"],
 )
 def test_explain_life_and_diff_simulate_unequal_nodes_again(folder, policy):
-    assert_simulated_again(run_of(folder, policy, 1), run_of(folder, "default", 1))
+    assert_inspected(run_of(folder, policy, 1), run_of(folder, "default", 1))
 
 
 @samples(COLUMNS)
@@ -321,13 +321,13 @@ def test_a_stored_workflow_keeps_its_edges_and_is_simulated_again(folder):
     """The sizes of ``edges.csv`` take these times at 10 MB/s."""
     last = ksched.load_trace(folder / "trace").workloads.to_pylist()[-1]
     assert (last["deps"], last["transfer_us"]) == ([1, 2, 3], [4_000_000, 2_000_000, 12_000_000])
-    assert_simulated_again(run_of(folder, "heft", 1), run_of(folder, "default", 1))
+    assert_inspected(run_of(folder, "heft", 1), run_of(folder, "default", 1))
 
 
 @pytest.mark.parametrize(("folder", "cell"), [(GRID, {"load": "2"}), (TABLES, {"jobs": "12"})], indirect=["folder"])
 def test_explain_life_and_diff_simulate_a_cell_of_a_grid_again(folder, cell):
     runs = [find_run(folder / "results", axes={"policy": policy, **cell}) for policy in ("shortest-first", "default")]
-    assert_simulated_again(*runs)
+    assert_inspected(*runs)
 
 
 @pytest.mark.parametrize(("folder", "policy"), [(OWN_CLUSTER, "cleanest"), (TESTBED, "packed")], indirect=["folder"])
@@ -335,7 +335,7 @@ def test_explain_life_and_diff_simulate_a_workload_on_own_nodes_again(folder, po
     run = run_of(folder, policy, 1)
     own_nodes = pd.read_csv(folder / "nodes.csv")["name"]
     assert {row["node"] for row in run.rows("nodes")} == set(own_nodes)
-    assert_simulated_again(run, run_of(folder, "default", 1))
+    assert_inspected(run, run_of(folder, "default", 1))
 
 
 @pytest.mark.parametrize(
@@ -349,7 +349,7 @@ def test_explain_life_and_diff_simulate_a_workload_on_own_nodes_again(folder, po
     indirect=["folder"],
 )
 def test_explain_life_and_diff_simulate_backlogs_gangs_power_and_stalls_again(folder, policy, baseline):
-    assert_simulated_again(run_of(folder, policy, 1), run_of(folder, baseline, 1))
+    assert_inspected(run_of(folder, policy, 1), run_of(folder, baseline, 1))
 
 
 def stored_jobs(folder, policy):
