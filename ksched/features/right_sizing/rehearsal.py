@@ -7,39 +7,27 @@ patches follow each other at once, as in the manual's loop, so their rollouts ov
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from functools import partial
 from typing import Any
 
-from ksched.cluster.controllers.apps.daemonset import DaemonSetController
-from ksched.cluster.controllers.apps.deployment import DeploymentController
-from ksched.cluster.controllers.apps.replicaset import ReplicaSetController
-from ksched.cluster.controllers.apps.statefulset import StatefulSetController
 from ksched.cluster.controllers.common.pods import ready_since
-from ksched.cluster.controllers.lifecycle.resourcequota import ResourceQuotaController
 from ksched.features.right_sizing.objections import LOST_REPLICAS, UNFINISHED_ROLLOUT, Effect, Objection
 from ksched.features.right_sizing.snapshot_model import last_daemons, model_objects
-from ksched.framework import Decision, load_configuration
+from ksched.framework import load_configuration
 from ksched.framework.extensions.requests import Sizes
 from ksched.framework.queue.requeueing import admits
 from ksched.objects import DaemonSet, Node, Pod, StatefulSet
-from ksched.objects.core.limits import RESOURCE_QUOTA
 from ksched.objects.wellknown import HOSTNAME_LABEL, ZONE_LABEL
-from ksched.runs.restored import CompletingClient, RestoredCluster, as_running
-from ksched.runs.restored_controllers import (
-    CONTROLLER_LABEL,
-)
+from ksched.runs.restored import as_running
+from ksched.runs.rollouts import Rollout, Rollouts, is_serving
 from ksched.sim.kernel import MILLISECOND, MINUTE, SECOND
 from ksched.tables import NodeTable, PodView
 from ksched.traces.kubernetes.recorded import daemon_pods
 from ksched.traces.replaying.service_identity import ServiceId
 from ksched.traces.trace import Trace
 
-_CONTROLLERS = (DeploymentController, ReplicaSetController, StatefulSetController, DaemonSetController)
 _BETWEEN_PATCHES = 200 * MILLISECOND
 _START = 10 * SECOND
 """Until a new pod is ready. A history does not record that."""
-_PATIENCE = 20 * MINUTE
-"""Without a pod starting or stopping for this long, none will: it exceeds a controller's longest back-off."""
 
 
 def rehearse(
@@ -72,59 +60,35 @@ class _Rehearsal:
         self._on_offer = on_offer
         self._daemons = last_daemons(trace)
         self._originals = {pod.key: pod for workload in self._workloads for pod in workload.pods}
-        self._outdated = {pod.metadata.uid for pod in self._originals.values()}
-        self._pods: list[dict[str, Pod]] = [{pod.name: pod for pod in own.pods} for own in self._workloads]
-        self._least_ready = list(map(self._ready, range(len(self._workloads))))
-        self._refusals: dict[int, str] = {}
-        """Why admission has refused a workload's latest pod."""
-        self._rejections: dict[str, str] = {}
-        """Why the scheduler has last rejected each pod."""
-        self._victims: dict[int, str] = {}
-        """A pod that each workload's new pods have preempted."""
-        self._expendable = {obj.key for obj in objects if isinstance(obj, Pod) and (obj.spec.priority or 0) < 0}
-        self._last_change = 0
+        self._rollouts = [Rollout(own.controllers, own.pods, len(own.pods)) for own in self._workloads]
         self._added_nodes = 0
         self._tried_zones: set[tuple[str, str | None]] = set()
-
-        self._restored = RestoredCluster(
-            load_configuration({}, kubernetes=kubernetes),
-            seed=0,
-            new_client=partial(CompletingClient, self._complete, on_refusal=self._refused),
-            start_time=self._start_time,
+        configuration = load_configuration({}, kubernetes=kubernetes)
+        self._model = Rollouts(
+            objects, self._rollouts, configuration, seed=0, complete=self._complete, start_time=self._start_time
         )
-        self._model = self._restored.cluster
-        self._model.scheduler.omit_explanations()
-        self._model.scheduler.on_decision.append(self._decided)
-        self._model.api.serve(RESOURCE_QUOTA)
-        self._restored.restore(objects)
-        context = self._restored.context
-        context.informer(Pod).add_handler(self._pod_changed, lambda old, new: self._pod_changed(new), self._pod_gone)
-        for controller in (ResourceQuotaController, *_CONTROLLERS):
-            controller(context)
-        self._advance(SECOND)
+        self._model.advance(SECOND)
 
     def run(self) -> dict[ServiceId, Objection]:
         """Apply the patches, and wait until nothing changes any more. Return what went wrong."""
-        for workload in self._workloads:
-            for controller in workload.controllers:
-                self._model.api.restore(controller)
-            self._advance(_BETWEEN_PATCHES)
-        while self._unfinished() and self._model.kernel.now < self._last_change + _PATIENCE:
-            self._advance(MINUTE)
+        for rollout in self._rollouts:
+            self._model.start(rollout)
+            self._model.advance(_BETWEEN_PATCHES)
+        while self._unfinished():
+            self._model.advance(MINUTE)
             self._add_nodes()
+            if not self._model.progress.may_continue():
+                break
 
         # A stuck rollout may be what keeps quota or a node from another, which gets a further rehearsal without it.
         stuck = self._unfinished()
-        stuck = [number for number in stuck if number not in self._refusals] or stuck
-        stuck = [number for number in stuck if self._replaced(number)] or stuck
-        objections = {self._workloads[number].service: self._why_unfinished(number) for number in stuck}
+        stuck = [number for number in stuck if self._rollouts[number].refusal is None] or stuck
+        stuck = [number for number in stuck if self._rollouts[number].started] or stuck
+        objections = {self._workloads[number].service: _why_unfinished(self._rollouts[number]) for number in stuck}
         objections.update(self._losses())
         objections = dict(self._preemptions()) or objections  # the victims' losses are not their own
-        self._model.close()
+        self._model.cluster.close()
         return objections
-
-    def _advance(self, duration: int) -> None:
-        self._model.run(self._model.kernel.now + duration)
 
     # -- pods -----------------------------------------------------------------------------------------------
 
@@ -134,7 +98,6 @@ class _Rehearsal:
 
     def _complete(self, pod: Pod) -> Pod:
         """Give the new pod of a StatefulSet the volumes of its predecessor."""
-        self._refusals.pop(_workload_of(pod), None)
         old = self._predecessor(pod)
         return pod if old is None else pod.replaced(spec=pod.spec.replaced(volumes=old.spec.volumes))
 
@@ -145,37 +108,6 @@ class _Rehearsal:
             return None
         return _START
 
-    def _refused(self, pod: Pod, reason: str) -> None:
-        self._refusals[_workload_of(pod)] = reason.partition("is forbidden: ")[2] or reason
-
-    def _decided(self, decision: Decision) -> None:
-        if decision.node is None:
-            self._rejections[decision.pod.key] = decision.message().partition(". ")[0].removesuffix(".")
-        # A pod of negative priority only holds spare capacity, or accepts that it is preempted.
-        victims = [key for key in decision.victims if key not in self._expendable]
-        if victims and CONTROLLER_LABEL in decision.pod.plain_labels:
-            self._victims.setdefault(_workload_of(decision.pod.pod), victims[0])
-
-    def _pod_changed(self, pod: Pod) -> None:
-        if CONTROLLER_LABEL in pod.metadata.labels:
-            number = _workload_of(pod)
-            old = self._pods[number].get(pod.name)
-            self._pods[number][pod.name] = pod
-            if old is None or _is_ready(old) != _is_ready(pod):
-                self._count_ready(number)
-
-    def _pod_gone(self, pod: Pod) -> None:
-        if CONTROLLER_LABEL in pod.metadata.labels:
-            self._pods[_workload_of(pod)].pop(pod.name, None)
-            self._count_ready(_workload_of(pod))
-
-    def _ready(self, number: int) -> int:
-        return sum(map(_is_ready, self._pods[number].values()))
-
-    def _count_ready(self, number: int) -> None:
-        self._least_ready[number] = min(self._least_ready[number], self._ready(number))
-        self._last_change = self._model.kernel.now
-
     # -- nodes ----------------------------------------------------------------------------------------------
 
     def _add_nodes(self) -> None:
@@ -185,15 +117,15 @@ class _Rehearsal:
         for number in self._unfinished():
             if self._workloads[number].service.kind == DaemonSet.KIND:  # its pods are tied to their nodes
                 continue
-            for name in list(self._pods[number]):
+            for name in list(self._rollouts[number].pods):
                 for example in self._suitable_nodes(number, name):
                     self._add_node(example)
-                    self._advance(_START)
+                    self._model.advance(_START)
 
     def _suitable_nodes(self, number: int, name: str) -> Iterator[Node]:
         """Yield a node on offer in each zone, for as long as a pod is pending."""
         for example in self._on_offer:
-            pod = self._pods[number].get(name)
+            pod = self._rollouts[number].pods.get(name)
             zone = example.metadata.labels.get(ZONE_LABEL)
             if pod is None or pod.spec.node_name or (pod.key, zone) in self._tried_zones:
                 continue
@@ -217,50 +149,32 @@ class _Rehearsal:
         for pod in self._daemon_pods(node):
             owner: Any = pod.metadata.controller
             if (pod.namespace, owner.name) not in patched:  # otherwise the controller creates it
-                self._model.api.restore(as_running(pod.replaced(metadata=pod.metadata.replaced(uid=pod.key))))
-        self._model.api.restore(node)
+                self._model.cluster.api.restore(as_running(pod.replaced(metadata=pod.metadata.replaced(uid=pod.key))))
+        self._model.cluster.api.restore(node)
 
     # -- the outcome ----------------------------------------------------------------------------------------
 
-    def _replaced(self, number: int) -> int:
-        new_pods = (pod for pod in self._pods[number].values() if pod.metadata.uid not in self._outdated)
-        return sum(map(_is_ready, new_pods))
-
     def _unfinished(self) -> list[int]:
-        return [number for number, own in enumerate(self._workloads) if self._replaced(number) < len(own.pods)]
-
-    def _why_unfinished(self, number: int) -> Objection:
-        pods = sorted(self._pods[number].values(), key=lambda pod: pod.name)
-        pending = [pod for pod in pods if not pod.spec.node_name and pod.metadata.uid not in self._outdated]
-        unready = [pod for pod in pods if not _is_ready(pod)]
-        cause = ""
-        if number in self._refusals:
-            cause = f", since a new pod was refused ({self._refusals[number]})"
-        elif pending:
-            cause = f", since a new pod found no node ({self._rejections.get(pending[0].key)})"
-        elif unready:
-            cause = f", since its pod {unready[0].name} is not ready"
-        done = f"{self._replaced(number)} of {len(self._workloads[number].pods)}"
-        return Objection(UNFINISHED_ROLLOUT, Effect.CHECK, f"in a rehearsal, its rollout stopped at {done} pods{cause}")
+        return [number for number, rollout in enumerate(self._rollouts) if not rollout.is_complete()]
 
     def _preemptions(self) -> Iterator[tuple[ServiceId, Objection]]:
-        for number, victim in self._victims.items():
-            text = f"in a rehearsal, a new pod preempted {victim}"
-            yield self._workloads[number].service, Objection(LOST_REPLICAS, Effect.CHECK, text)
+        for workload, rollout in zip(self._workloads, self._rollouts, strict=True):
+            if rollout.victims:
+                text = f"in a rehearsal, a new pod preempted {rollout.victims[0]}"
+                yield workload.service, Objection(LOST_REPLICAS, Effect.CHECK, text)
 
     def _losses(self) -> Iterator[tuple[ServiceId, Objection]]:
-        for workload, least in zip(self._workloads, self._least_ready, strict=True):
+        for workload, rollout in zip(self._workloads, self._rollouts, strict=True):
             count = len(workload.pods)
             # Pods that were not ready before are not the patch's doing.
-            wanted = min(count - workload.unavailable, sum(map(_is_ready, workload.pods)))
-            if least < wanted:
-                text = f"in a rehearsal, its rollout left only {least} of {count} pods ready"
+            wanted = min(count - workload.unavailable, sum(map(is_serving, workload.pods)))
+            if rollout.least_ready < wanted:
+                text = f"in a rehearsal, its rollout left only {rollout.least_ready} of {count} pods ready"
                 yield workload.service, Objection(LOST_REPLICAS, Effect.CHECK, text)
 
 
-def _workload_of(pod: Pod) -> int:
-    return int(pod.metadata.labels[CONTROLLER_LABEL])
-
-
-def _is_ready(pod: Pod) -> bool:
-    return pod.metadata.deletion_timestamp is None and ready_since(pod) is not None
+def _why_unfinished(rollout: Rollout) -> Objection:
+    text = f"in a rehearsal, its rollout stopped at {rollout.started} of {rollout.wanted} pods"
+    if obstacle := rollout.obstacle():
+        text += f", since {obstacle}"
+    return Objection(UNFINISHED_ROLLOUT, Effect.CHECK, text)

@@ -13,7 +13,6 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from ksched.cluster.controllers.apps.revisions import REVISION_LABEL
-from ksched.cluster.quota import total_usage
 from ksched.features.right_sizing.strategies import rollout_strategy
 from ksched.features.right_sizing.templates import ROLLING_KINDS, Template, current_templates, last_nodes
 from ksched.framework.extensions.requests import Sizes, with_requests
@@ -31,7 +30,6 @@ from ksched.objects import (
 from ksched.objects.apis.apps import ReplicaSet
 from ksched.objects.core.limits import ResourceQuota
 from ksched.objects.core.pod import PodTemplateSpec
-from ksched.objects.machinery.quantity import Quantity
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, RUNNING, TEMPLATE_HASH_LABEL
 from ksched.runs.restored import as_running
 from ksched.runs.restored_controllers import (
@@ -42,6 +40,7 @@ from ksched.runs.restored_controllers import (
     with_labels,
     with_uid,
 )
+from ksched.runs.rollouts import remaining_quota
 from ksched.traces.kubernetes.controllers import recorded_controllers, unready_pods
 from ksched.traces.kubernetes.daemon_sets import only_on
 from ksched.traces.kubernetes.recorded import Daemon, daemon_pods, daemons, origins_of, recorded_nodes, recorded_objects
@@ -91,7 +90,8 @@ def model_objects(trace: Trace, patches: Mapping[ServiceId, Sizes]) -> tuple[lis
             workloads.append(_patched_workload(templates[service], patches[service], own, len(workloads)))
             pods += workloads[-1].pods
     controllers = [controller for workload in workloads for controller in workload.controllers]
-    quotas = [_quota(obj, [*pods, *controllers]) for obj in recorded_controllers(trace) if type(obj) is ResourceQuota]
+    quotas = [obj for obj in recorded_controllers(trace) if isinstance(obj, ResourceQuota)]
+    quotas = [remaining_quota(quota, [*pods, *controllers]) for quota in quotas]
     others = [obj for obj in recorded_objects(trace) if obj.KIND not in _REBUILT_KINDS]
     specs_by_class = {pod.spec.priority_class_name: pod.spec for pod in pods if pod.spec.priority_class_name}
     objects = [*others, *map(priority_class_of, specs_by_class.values()), *last_nodes(trace), *quotas]
@@ -114,16 +114,6 @@ def _last_pods(trace: Trace) -> Iterator[tuple[int, Pod]]:
     for daemon, _, pod in daemon_pods(last_daemons(trace), list(nodes.values())):
         if pod is not None:
             yield daemon.row, as_running(with_uid(default(pod)))
-
-
-def _quota(quota: ResourceQuota, objects: Sequence[KubeObject]) -> ResourceQuota:
-    """Lower a quota by the usage that its status shows, and that the model's ``objects`` lack."""
-    modelled = total_usage(quota, objects)
-    hard = {}
-    for name, limit in quota.spec.hard.items():
-        unseen = quota.status.used.get(name, modelled[name]).nano - modelled[name].nano
-        hard[name] = limit if unseen <= 0 else Quantity.parse(f"{max(limit.nano - unseen, 0) // 10**6}m")
-    return quota.replaced(spec=quota.spec.replaced(hard=hard), status=quota.status.replaced(hard={}, used={}))
 
 
 def _patched_workload(template: Template, sizes: Sizes, pods: list[Pod], number: int) -> PatchedWorkload:

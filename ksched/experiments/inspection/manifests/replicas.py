@@ -6,11 +6,10 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from ksched.cluster.apiserver.cacher import ADDED, DELETED, WatchEvent
+from ksched.cluster.apiserver.cacher import WatchEvent
 from ksched.cluster.controllers.apps import rollout
 from ksched.cluster.controllers.apps.revisions import REVISION_LABEL, data_of
 from ksched.cluster.controllers.common.pods import is_active
-from ksched.cluster.controllers.config import ControllersConfig
 from ksched.cluster.controllers.jobs.tracking import finished_condition
 from ksched.common.nouns import count
 from ksched.experiments.inspection.manifests.model import WorkloadModel
@@ -20,7 +19,7 @@ from ksched.framework.explain.obstacles import first
 from ksched.objects import KubeObject, Pod
 from ksched.objects.apis.apps import ControllerRevision, DaemonSet, Deployment, ReplicaSet, StatefulSet
 from ksched.objects.apis.batch import CronJob, Job
-from ksched.objects.machinery.meta import condition_of
+from ksched.runs.rollouts import Progress, why_pending
 from ksched.units import SECOND
 
 MAX_PODS = 10_000
@@ -65,44 +64,27 @@ class _Run:
 
     def __init__(self, model: WorkloadModel) -> None:
         self.model = model
-        self.progress_ns = 0
-        """When a pod was last created, bound or deleted."""
-        self._kernel = model.cluster.kernel
-        self._nodes = {obj.metadata.uid: obj.spec.node_name for obj in model.initial if isinstance(obj, Pod)}
-        self._created = 0
+        min_ready_s = getattr(model.workload.spec, "min_ready_seconds", None) or 0
+        self.progress = Progress(model.cluster, model.initial, min_ready_s * SECOND)
         self._visits = 0
-        model.cluster.api.observe(Pod, self._pod_changed)
+        model.cluster.api.observe(Pod, lambda event: self._check_limits())
         model.cluster.api.observe(type(model.workload), self._workload_changed)
 
     @property
     def is_cut_short(self) -> bool:
-        return self._created > MAX_PODS or self._visits > MAX_VISITS
+        return self.progress.created > MAX_PODS or self._visits > MAX_VISITS
 
     def finish(self) -> None:
         """Run until nothing has happened for longer than any controller waits."""
         self.model.start()
-        min_ready_s = getattr(self.model.workload.spec, "min_ready_seconds", None) or 0
-        patience = ControllersConfig().max_delay + min_ready_s * SECOND
-        while (due := self._kernel.next_time()) is not None and due <= self.progress_ns + patience:
-            self._kernel.run(due)
-            if self.is_cut_short:
-                break
+        self.progress.run(until=lambda: self.is_cut_short)
 
     def _check_limits(self) -> None:
         if self.is_cut_short:
             self.model.stop_workload()
 
-    def _pod_changed(self, event: WatchEvent) -> None:
-        pod: Pod = event.object
-        uid = pod.metadata.uid
-        self._created += uid not in self._nodes
-        if event.type in (ADDED, DELETED) or self._nodes[uid] != pod.spec.node_name:
-            self.progress_ns = self._kernel.now
-        self._nodes[uid] = pod.spec.node_name
-        self._check_limits()
-
     def _workload_changed(self, event: WatchEvent) -> None:
-        self._visits += min(_wanted(event.object), len(self._nodes))
+        self._visits += min(_wanted(event.object), self.progress.known_pods)
         self._check_limits()
 
 
@@ -171,12 +153,9 @@ def _obstacle(run: _Run, workload: Any, pods: list[Pod]) -> str:
     reasons = []
     pending = next((pod for pod in pods if not pod.spec.node_name), None)
     if pending is not None:
-        condition = condition_of(pending.status.conditions, "PodScheduled")
-        message = condition.message if condition is not None else None
-        # Later sentences come from PostFilter plugins.
-        reasons.append((message or "the scheduler holds the others back").partition(". ")[0].rstrip("."))
+        reasons.append(why_pending(pending))
     failures = run.model.failures
-    if failures.last and failures.last_ns > run.progress_ns:  # the controller is still retrying
+    if failures.last and failures.last_ns > run.progress.last_ns:  # the controller is still retrying
         reasons.append(f"the api-server refuses more: {failures.last}")
     if reasons:
         return "; ".join(reasons)
