@@ -41,7 +41,7 @@ _PASSING_TAINTS = (
 """The beginnings of taints that describe a node's state, and not its purpose."""
 _NUMBERING = re.compile(r"(?:[-.]\d*)+$|\d+$")
 """The end of a name that tells a pool's nodes apart. It leaves "t4" of t4-0, "ip" of ip-10-0-1 and "n" of n1."""
-_OWN_DETAILS = ("hostname", "images", "annotations", "unmodelled", "created")
+_OWN_DETAILS = ("hostname", "images", "annotations", "unmodelled", "created", "uid", "otherPods")
 _HARDWARE = (
     "cpu_milli",
     "gpu_count",

@@ -226,6 +226,7 @@ NODES = TableSchema(
             "`reserved` (CPU and memory beyond what is allocatable), "
             "`kubeletVersion`, `images`, `declaredFeatures`, `csiDrivers`, `annotations`, `resourceSlices`, "
             "`deviceKinds` (equal for equal devices), `unmodelled` (a constraint that the import dropped), "
+            "`uid` and `otherPods` (in a dump, the pods that are left out or renamed), "
             "`joinSeconds` and `startUpSeconds` (how long a pod waited for its creation, and for a place on it), "
             "`created` (Unix seconds, for a node of Karpenter), "
             "and `departure` (how it leaves at `t_remove`: `crash`, "

@@ -35,7 +35,7 @@ from ksched.traces.formats.raw_files import stem
 from ksched.traces.known_files import is_pipe
 from ksched.traces.kubernetes.allowed_fields import INDEX_FAILURES
 from ksched.traces.kubernetes.cluster_record import UNREAD_BUDGETS, ClusterRecord, RecordedPod, seconds
-from ksched.traces.kubernetes.controllers import CONTROLLERS_VERSION, controller_manifests
+from ksched.traces.kubernetes.controllers import TEMPLATES_VERSION, controller_manifests
 from ksched.traces.kubernetes.demand import count_resize, warn_of_autoscalers, warn_of_missing_requests
 from ksched.traces.kubernetes.device_claims import DeviceClaims, UnusableClaims
 from ksched.traces.kubernetes.dump_files import DumpFiles
@@ -114,6 +114,7 @@ def trace_of(
         raise InputError("holds no Pods", where=dump.where, hint=EXPORT)
     _warn_of_files(record, dump, pods, nodes)
     nodes, pods = _on_machines(record, nodes, pods, dump.where)
+    _note_identities(record, dump, nodes, pods)
     for found in objects:
         if not isinstance(found, Pod | Node):
             record.objects.add(found.to_dict())
@@ -177,7 +178,7 @@ def trace_of(
         "replay_mode": "timestamp" if usage else "snapshot",
         "lists_budgets": bool(dump.budgets) or PodDisruptionBudget.KIND in dump.complete_kinds,
         "importer": __name__,
-        "importer_version": CONTROLLERS_VERSION,
+        "importer_version": TEMPLATES_VERSION,
         "source_files": tuple(dump.sources),
     }
     end = max((own.ends[-1] for row in record.pods for pod in row.measured for own in pod.usage), default=None)
@@ -225,6 +226,16 @@ def _on_machines(record: ClusterRecord, nodes: list[Node], pods: list[Pod], wher
         )
         record.warn("per-node-pods", text, count=len(static), names=list(static))
     return machines, [static.get(pod.key, pod) for pod in kept]
+
+
+def _note_identities(record: ClusterRecord, dump: DumpFiles, nodes: list[Node], pods: list[Pod]) -> None:
+    """Note what a drain script needs to recognize the cluster: UIDs, and the pods that the trace drops or renames."""
+    for node in nodes:
+        if node.metadata.uid:
+            record.node_details[node.name]["uid"] = node.metadata.uid
+    named = {(pod.namespace or DEFAULT_NAMESPACE, pod.name) for pod in pods}
+    for key in sorted(dump.bound_pods.keys() - named):
+        record.node_details[dump.bound_pods[key]].setdefault("otherPods", []).append("/".join(key))
 
 
 def _add_pod(

@@ -19,9 +19,12 @@ from ksched.traces.trace import Trace, per_trace
 
 CONTROLLERS_VERSION = "2"
 """The ``importer_version`` from which the trace of a dump has this table."""
-_WORKLOADS = (*SERVICE_OWNERS, "Deployment", "Job")
-_ONLY_OF_HISTORIES = ("DaemonSet", "CronJob", "PersistentVolumeClaim")
-_KINDS = {name: DECLARED[KINDS[name]] for name in (*_WORKLOADS, *_ONLY_OF_HISTORIES, "PriorityClass")}
+TEMPLATES_VERSION = "3"
+"""The one from which it has all Deployments and CronJobs, and the nodes have their UIDs."""
+_POD_OWNERS = (*SERVICE_OWNERS, "Job")
+_ONLY_OF_HISTORIES = ("DaemonSet", "PersistentVolumeClaim")
+_ALWAYS = ("Deployment", "CronJob", "PriorityClass")
+_KINDS = {name: DECLARED[KINDS[name]] for name in (*_POD_OWNERS, *_ONLY_OF_HISTORIES, *_ALWAYS)}
 _KINDS |= {"LimitRange": LIMIT_RANGE, "ResourceQuota": RESOURCE_QUOTA, "RuntimeClass": RUNTIME_CLASS}
 _UNREADY_PODS = "ksched.dev/unready-pods"
 _METADATA = ("name", "namespace", "uid", "labels", "annotations", "ownerReferences", "deletionTimestamp")
@@ -37,17 +40,16 @@ def deployment_name(pod: Pod) -> str | None:
 
 
 def controller_manifests(objects: Sequence[KubeObject], pods: Sequence[Pod]) -> Iterator[Json]:
-    """Yield the allowed fields of these pods' controllers, and of the objects that admission reads."""
+    """Yield the allowed fields of these pods' controllers, all Deployments and CronJobs, and what admission reads."""
     owners = set()
     for pod in pods:
         if owner := pod.metadata.controller:
             namespace = pod.namespace or DEFAULT_NAMESPACE
             owners.add((owner.kind, namespace, owner.name))
-            owners.add(("Deployment", namespace, deployment_name(pod)))
     for obj in _sorted(objects):
         if obj.KIND in _ONLY_OF_HISTORIES:
             continue
-        if obj.KIND not in _WORKLOADS or (obj.KIND, obj.namespace or DEFAULT_NAMESPACE, obj.name) in owners:
+        if obj.KIND not in _POD_OWNERS or (obj.KIND, obj.namespace or DEFAULT_NAMESPACE, obj.name) in owners:
             # A dump is read without environments, and must give the same trace as its snapshot.
             annotations = {key: value for key, value in obj.metadata.annotations.items() if key != REQUEST_USES}
             yield _manifest(obj.replaced(metadata=obj.metadata.replaced(annotations=annotations)))

@@ -23,7 +23,8 @@ _PER_POD_LABELS = ("controller-revision-hash", STATEFUL_POD_NAME_LABEL, "apps.ku
 EXPORT = (
     "use `ksched snapshot`, or: kubectl get nodes,pods,namespaces,services,replicasets,statefulsets,daemonsets,"
     "poddisruptionbudgets,priorityclasses,persistentvolumeclaims,persistentvolumes,storageclasses,csinodes,"
-    "horizontalpodautoscalers,jobs,limitranges,resourcequotas,runtimeclasses -A -o json > cluster.json"
+    "horizontalpodautoscalers,deployments,cronjobs,jobs,limitranges,resourcequotas,runtimeclasses "
+    "-A -o json > cluster.json"
 )
 """How to get a whole dump. It names every kind, since the new file replaces the old one."""
 _SPEC = {
