@@ -9,6 +9,8 @@ spec:
   template:
     metadata:
       labels: {app.kubernetes.io/name: ksched}
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict: "true"  # the emptyDir holds only temporary files
     spec:
       serviceAccountName: ksched
       priorityClassName: ksched
