@@ -147,7 +147,7 @@ def _write_plan(plan: PoolCapacity, folder: Path) -> None:
     files = {f"{name}.csv": to_csv(table) for name, table in (tables | {"capacity": plan.curve}).items()}
     policy, answer = next(iter(plan.answers.items()))
     if answer.drain_steps and plan.has_script:
-        files[_SCRIPT] = drain_script(answer.drain_steps, len(answer.added), answer.first_moves)
+        files[_SCRIPT] = drain_script(answer.drain_steps, len(answer.added), answer.first_moves, answer.assumptions)
     written = _write_files(folder, files)
     typer.echo(f"\nThe nodes to remove or add, and each pod's node: {written['nodes.csv']} and {written['pods.csv']}")
     if _SCRIPT in files:

@@ -13,6 +13,12 @@ from tests.clusters.dumps import REQUIRED
 from tests.clusters.reference import amount, chooses, key_of, requests, selects
 
 
+def script_steps(script):
+    """Split the commands of a first run into words."""
+    lines = (line.rpartition(" || ")[2] for line in script.partition("\ncheck_cluster\n")[2].splitlines())
+    return [shlex.split(line) for line in lines if line.startswith(("kubectl ", "retry "))]
+
+
 class DrainExplorer:
     """The script of a dump without DaemonSets. A state is the script's position, and each pod's node or None."""
 
@@ -25,7 +31,7 @@ class DrainExplorer:
             item["metadata"]["name"]: item["spec"]["maxUnavailable"] for item in dump.every("PodDisruptionBudget")
         }
         self.volumes = {item["spec"]["claimRef"]["name"]: item["spec"] for item in dump.every("PersistentVolume")}
-        commands = [shlex.split(line) for line in script.splitlines() if line.startswith(("kubectl ", "retry "))]
+        commands = script_steps(script)
         self.cordoned = {words[-1] for words in commands if words[1] == "cordon"}
         self.commands = [words[1:] for words in commands if words[1] != "cordon"]
 

@@ -14,7 +14,7 @@ _GROUPS = {
     "apps/v1": ("ReplicaSet", "StatefulSet", "DaemonSet", "Deployment"),
     "autoscaling/v2": ("HorizontalPodAutoscaler",),
     "resource.k8s.io/v1": ("DeviceClass", "ResourceClaim", "ResourceClaimTemplate", "ResourceSlice"),
-    "batch/v1": ("Job",),
+    "batch/v1": ("Job", "CronJob"),
     "node.k8s.io/v1": ("RuntimeClass",),
     "policy/v1": ("PodDisruptionBudget",),
     "storage.k8s.io/v1": ("StorageClass", "CSINode"),

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import csv
-import shlex
 from collections import Counter
 
+from tests.clusters.drain_explorer import script_steps
 from tests.clusters.dumps import HOST, REQUIRED, ZONE
 from tests.clusters.reference import amount, chooses, is_daemon, key_of, requests, selects, tolerates
 from tests.clusters.running_dumps import (
@@ -237,8 +237,8 @@ class PlanChecker:
                 yield f"unbalanced zones: {pool} {dict(sizes)}"
 
     def _check_script(self):
-        lines = (self.folder / "drain.sh").read_text(encoding="utf-8").splitlines()
-        commands = [shlex.split(line) for line in lines if line.startswith("kubectl")]
+        script = (self.folder / "drain.sh").read_text(encoding="utf-8")
+        commands = [words for words in script_steps(script) if words[0] == "kubectl"]
         order = sorted(self.removed, key=lambda name: int(self.rows[name]["step"]))
         expected = [("cordon", name) for name in order] + [
             (verb, name) for name in order for verb in ("drain", "delete")

@@ -213,7 +213,8 @@ def test_a_rollout_and_missing_replicas_are_named(tmp_path):
     dump.deployment("api", nodes)
     dump.items.pop()
     found = ksched.capacity(["default"], dump.write(tmp_path), progress=False)
-    assert found.warnings == (Mentions("rollout", "shop/web"), Mentions("lack pods", "shop/api"))
+    expected = Mentions("rollout", "shop/web"), Mentions("lack pods", "shop/api"), Mentions("lacks Deployments")
+    assert found.warnings == expected
 
 
 @pytest.mark.usefixtures("one_seed")

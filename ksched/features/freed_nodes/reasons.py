@@ -19,6 +19,8 @@ JOB_FAILURE = "job-failure"
 UNEXPLAINED = "unexplained"
 UNMODELLED = "unmodelled"
 DAEMON_SET = "daemon-set"
+ROLLOUT = "rollout"
+CRON_JOB = "cron-job"
 RULES = (
     CONTROL_PLANE,
     VIRTUAL,
@@ -33,6 +35,8 @@ RULES = (
     UNEXPLAINED,
     UNMODELLED,
     DAEMON_SET,
+    ROLLOUT,
+    CRON_JOB,
 )
 """The rules that the user can switch off by name."""
 
@@ -47,11 +51,13 @@ class Reason(NamedTuple):
 
 def explain_reasons(reasons: Mapping[str, Reason], option: str) -> Iterator[str]:
     """Yield a sentence for each rule that keeps nodes and is not obvious. ``option`` switches a rule off."""
-    by_rule: dict[str, list[str]] = {}
+    groups: dict[tuple[str, str], list[str]] = {}
     for node, reason in sorted(reasons.items()):
-        if reason.rule not in (CONTROL_PLANE, KEPT):
-            by_rule.setdefault(reason.rule, []).append(node)
-    for rule, (first, *others) in by_rule.items():
+        if reason.rule in (ROLLOUT, CRON_JOB):  # each workload that costs a node is named
+            groups.setdefault((reason.rule, reason.text), []).append(node)
+        elif reason.rule not in (CONTROL_PLANE, KEPT):
+            groups.setdefault((reason.rule, ""), []).append(node)
+    for (rule, _), (first, *others) in groups.items():
         sentence = f"Node {first} stays because of {reasons[first].text}"
         if others:
             sentence += f". The same rule keeps {len(others):,} more"

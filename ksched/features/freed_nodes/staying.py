@@ -139,8 +139,12 @@ class StayRules:
         """Return the keys of the pods that must not be moved."""
         return {reason.pod for own in self._reasons.values() for reason in own if reason.pod}
 
+    def is_released(self, node: str, rule: str) -> bool:
+        """Return whether the user lets a node go in spite of a rule."""
+        return node in self._released or rule in self._released_rules
+
     def _applies(self, node: str, reason: Reason) -> bool:
-        return reason.rule == KEPT or not (node in self._released or reason.rule in self._released_rules)
+        return reason.rule == KEPT or not self.is_released(node, reason.rule)
 
     def _named(self, names: Collection[str], option: str, others: Sequence[str]) -> set[str]:
         members: dict[str, set[str]] = {name: set() for name in others}

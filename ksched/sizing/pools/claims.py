@@ -112,21 +112,22 @@ class ClaimLedger:
 
     def commit(self, cycle: Cycle, pod: PodView, node: str) -> None:
         """Store what Reserve has assumed. Until then the plugin lets no other pod share the claims."""
-        if claims := self._current(pod):
+        if claims := self.current(pod):
             plugin: Any = self._framework_of(pod).plugins[PLUGIN]
             plugin.unreserve(cycle, pod, node)
             self.hold(claims)
 
     def release(self, pod: PodView) -> Claims:
         """Free the devices of a pod that leaves its node. Return its claims as they were, for :meth:`hold`."""
-        claims = self._current(pod)
+        claims = self.current(pod)
         for claim in claims:
             self._users[claim.key] -= 1
             if not self._users[claim.key]:
                 self._deallocate(claim)
         return claims
 
-    def _current(self, pod: PodView) -> Claims:
+    def current(self, pod: PodView) -> Claims:
+        """Return a pod's claims with their present allocations."""
         if pod.uid not in self._claims:
             return ()
         objects = self._objects

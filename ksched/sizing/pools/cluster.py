@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain
 from typing import NamedTuple
@@ -285,9 +285,11 @@ class SizedCluster:
         """Return a node's rack, or whatever else pods have to spread over."""
         return tuple(self.present[name].metadata.labels.get(key) for key in self._domain_keys)
 
-    def choose(self, names: set[str]) -> Sizes:
+    def choose(self, names: Container[str]) -> Sizes:
         """Put these nodes first in their pools, and return the sizes that select them."""
         for pool in self.pools:
+            ordered = {node.name for node in pool.order}  # it lacks cordoned nodes
+            pool.order += [node for node in pool.nodes if node.name in names and node.name not in ordered]
             pool.order.sort(key=lambda node: node.name not in names)
         return tuple(sum(node.name in names for node in pool.order) for pool in self.pools)
 

@@ -39,8 +39,8 @@ def model_objects(cluster: SizedCluster, kept: Sequence[Node]) -> list[KubeObjec
     """List a cluster's objects as they are once the new nodes have joined, and all but the ``kept`` are cordoned."""
     nodes = [*kept, *map(_cordoned, cluster.removal_order(kept))]
     daemon_pods = [pod.pod for node in nodes for pod in cluster.daemon_pods[node.name]]
-    pods = {replica.pod.key: _recorded_pod(replica) for replica in cluster.replicas}
-    claims = _reserved_claims(cluster.replicas, pods)
+    pods = {replica.pod.key: recorded_pod(replica) for replica in cluster.replicas}
+    claims = reserved_claims(cluster.replicas, pods)
     workloads = _with_controllers(list(pods.values()), recorded_controllers(cluster.trace))
     # Claims and controllers come first, because the other objects include idle ones of the same names.
     objects = [*claims, *workloads, *cluster.objects, *priority_classes(cluster.trace), *nodes, *daemon_pods]
@@ -52,7 +52,8 @@ def _cordoned(node: Node) -> Node:
     return node.replaced(spec=node.spec.replaced(unschedulable=True, taints=taints))
 
 
-def _recorded_pod(replica: Replica) -> Pod:
+def recorded_pod(replica: Replica) -> Pod:
+    """Return a replica's pod, on its node."""
     pod = with_uid(replica.pod.pod)
     metadata = pod.metadata.replaced(annotations=pod.metadata.annotations | {REPLICA: replica.pod.key})
     pod = pod.replaced(metadata=metadata, spec=pod.spec.replaced(node_name=replica.node))
@@ -61,7 +62,7 @@ def _recorded_pod(replica: Replica) -> Pod:
     return pod
 
 
-def _reserved_claims(replicas: Sequence[Replica], pods: dict[str, Pod]) -> list[ResourceClaim]:
+def reserved_claims(replicas: Sequence[Replica], pods: dict[str, Pod]) -> list[ResourceClaim]:
     """List the device claims, reserved for their running pods, so that they are freed with the last of these."""
     claims: dict[str, ResourceClaim] = {}
     for replica in sorted(replicas, key=lambda replica: replica.node is None):

@@ -147,6 +147,15 @@ class Packing:
         """Return the node of each pod that has one, including those of DaemonSets, by "namespace/name"."""
         return {placed.pod.key: node for node, placed in self.table.pods()}
 
+    def placed_replicas(self) -> list[Replica]:
+        """Return the replicas that have a node, each with that node, its pod there and its devices."""
+        replicas = []
+        for node, placed in self.table.pods():
+            if replica := self._replicas.get(placed.pod.uid):
+                claims = self._claims.current(placed.pod)
+                replicas.append(replica._replace(pod=placed.pod, node=node, claims=claims))
+        return replicas
+
     @ignoring_division_by_zero
     def feasible_rows(self, pod: PodView) -> IntArray:
         """Return the rows of the nodes that pass the filters of a pod's profile."""

@@ -12,6 +12,8 @@ from ksched.sizing.pools.limits import obstacle
 from ksched.sizing.pools.packing import Pending
 from ksched.sizing.pools.rehearsal import Setback
 from ksched.sizing.pools.search import NoSize, Pack, PoolSearch, PoolSizes
+from ksched.sizing.pools.spare_nodes import Loss, NewTrials, SpareNodes, SpareNodeSearch
+from ksched.sizing.pools.templates import WorkloadTemplate
 
 
 class PoolPlan(NamedTuple):
@@ -21,6 +23,9 @@ class PoolPlan(NamedTuple):
         reasons: Why each node stays that the search could not remove.
         unplaceable: The replicas that find no node at any size. The others are sized without them.
         unsaved: Those that find none after some loss, at any size.
+        losses: The rollouts and Jobs that work today, and not on the plan's nodes.
+        unmended: Those of them for which further nodes were sought in vain.
+        in_place_for: The rollout or Job for whose sake pods were left in place, if any.
         afresh: The size that scheduling all pods by age takes, if pods were left in place to avoid new nodes.
     """
 
@@ -28,6 +33,9 @@ class PoolPlan(NamedTuple):
     reasons: dict[str, Reason]
     unplaceable: list[Pending]
     unsaved: list[Pending]
+    losses: list[Loss]
+    unmended: list[Loss]
+    in_place_for: str | None = None
     afresh: int | None = None
 
 
@@ -39,6 +47,8 @@ class PoolPlanner:
         cluster: SizedCluster,
         pack: Pack,
         rehearse: Callable[[Sequence[Node], Sequence[Sequence[Replica]]], list[Setback]],
+        templates: Sequence[WorkloadTemplate],
+        new_trials: NewTrials,
         seeds: Sequence[int],
         survive: str | None,
         progress: Callable[[str], object],
@@ -46,6 +56,8 @@ class PoolPlanner:
         self._cluster = cluster
         self._pack = pack
         self._rehearse = rehearse
+        self._templates = templates
+        self._new_trials = new_trials
         self._least = [0] * len(cluster.pools)
         """The sizes below which a drain has left pods pending in the cluster model."""
         self._seeds = seeds
@@ -64,6 +76,14 @@ class PoolPlanner:
             today = self._pack(list(cluster.present.values()), running, self._seeds[0])
             self._hard_to_drain = {pending.loss or "" for pending in today.losses("node")} | today.anchors()
         plan = self._plan()
+        if plan.unmended and not (cluster.drain or self._survive):
+            # Scheduled afresh, pods may spread over the very capacity that is spare today.
+            settled = cluster.settled
+            cluster.settled = {replica.pod.uid for replica in cluster.replicas}
+            in_place = self._plan()
+            if len(in_place.unmended) < len(plan.unmended):
+                return in_place._replace(in_place_for=plan.unmended[0].template.purpose)
+            cluster.settled = settled
         residents = self._residents_of_grown_groups(plan.sized)
         if self._survive or residents <= cluster.settled:
             return plan
@@ -86,19 +106,31 @@ class PoolPlanner:
         """Search until some size is enough, leaves every DaemonSet a host, and can be reached by a drain."""
         cluster = self._cluster
         while True:
+            search = self._new_search()
             try:
-                sized = self._search()
+                sized = search.run(self._least)
             except NoSize as error:
                 if not self._leave_in_place(error.pending):
                     self._set_aside(error.pending)
                 continue
             reasons = cluster.rules.reasons(cluster.leaving(sized.nodes))
             if reasons.keys() <= cluster.reasons.keys():
-                reasons = self._failed_drains(sized)
-            if not reasons:
-                unplaceable = list(self._unplaceable.values())
-                return PoolPlan(sized, dict(cluster.reasons), unplaceable, list(self._unsaved.values()))
+                spare = self._with_spare_nodes(search, sized)
+                reasons = self._failed_drains(spare.sized)
+                if not reasons:
+                    return self._finished(spare)
             cluster.reasons = reasons | cluster.reasons
+
+    def _with_spare_nodes(self, search: PoolSearch, sized: PoolSizes) -> SpareNodes:
+        if not (self._templates and self._cluster.removal_order(sized.nodes)):
+            return SpareNodes(sized, {}, [], [])
+        self._progress(f"{len(sized.nodes):,} nodes: trying rollouts and CronJobs in the cluster model")
+        return SpareNodeSearch(self._cluster, search, self._templates, self._new_trials, self._least).run(sized)
+
+    def _finished(self, spare: SpareNodes) -> PoolPlan:
+        reasons = self._cluster.reasons | spare.reasons
+        unplaceable = list(self._unplaceable.values())
+        return PoolPlan(spare.sized, reasons, unplaceable, list(self._unsaved.values()), spare.losses, spare.unmended)
 
     def _failed_drains(self, sized: PoolSizes) -> dict[str, Reason]:
         """Carry out a drain in the cluster model, and return the nodes that have to stay after all."""
@@ -114,13 +146,12 @@ class PoolPlanner:
                 self._least[number] = sized.sizes[number] + more
         return {setback.node: Reason(IMMOVABLE, setback.cause) for setback in reversed(setbacks)}
 
-    def _search(self) -> PoolSizes:
+    def _new_search(self) -> PoolSearch:
         cluster = self._cluster
         cluster.order_nodes(self._hard_to_drain)
         replicas = [replica for replica in cluster.replicas if replica.pod.uid not in self._unplaceable]
         unsaved = [pending.replica for pending in self._unsaved.values()]
-        search = PoolSearch(cluster, replicas, unsaved, self._pack, self._seeds, self._survive, self._progress)
-        return search.run(self._least)
+        return PoolSearch(cluster, replicas, unsaved, self._pack, self._seeds, self._survive, self._progress)
 
     def _leave_in_place(self, hopeless: Sequence[Pending]) -> bool:
         """Use the recorded nodes of replicas that find none at any size. Return whether any of them has one.

@@ -26,6 +26,8 @@ class Platforms:
     def __init__(self, pools: Sequence[Sequence[Node]]) -> None:
         self.unselected: defaultdict[str, set[str]] = defaultdict(set)
         self._specs: dict[tuple[int, str, str | None], PodSpec] = {}
+        self._originals: list[PodSpec] = []
+        """Keeps the specs alive whose ids are in those keys."""
         self._nodes: dict[str, dict[tuple[int, str], list[Node]]] = {}
         """For each label that has several values, the nodes by pool and value."""
         for label in PLATFORM_LABELS:
@@ -43,6 +45,7 @@ class Platforms:
             value = None if node is None else node.metadata.labels.get(label)
             key = id(pod.spec), label, value
             if key not in self._specs:
+                self._originals.append(pod.spec)
                 self._specs[key] = self._selecting(pod.spec, label, value)
             if self._specs[key] is not pod.spec:
                 self.unselected[label].add(workload)

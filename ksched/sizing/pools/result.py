@@ -46,9 +46,14 @@ class PoolAnswer(Answer):
         reasons: The nodes that stay whatever the other pods need, each with its ``rule`` and a ``text``.
         added: The pool of each node that has to be added.
         afresh: If pods were left in place to avoid new nodes, the size that scheduling them all afresh takes.
+        in_place_for: If pods were left in place to leave room for a rollout or a Job, which one.
+        losses: The rollouts and Jobs that work today and not on these nodes, with what happens. They are suspended
+            or released, or no further node helps them.
+        outages: For a drain, the services whose only ready pod moves.
         drain_steps: For a drain, the nodes to remove in their order, each with its flags for ``kubectl drain``.
         first_moves: The groups of pods that have to move before that, one after the other, since others could take
             their places. Each has its ``pods`` by "namespace/name", and the ``owners`` to wait for.
+        assumptions: For a drain, the rows with which its script recognizes the cluster.
     """
 
     pools: Mapping[str, PoolSize] = field(default_factory=dict)
@@ -63,6 +68,10 @@ class PoolAnswer(Answer):
     afresh: int | None = None
     drain_steps: Mapping[str, tuple[str, ...]] = field(default_factory=dict, repr=False)
     first_moves: tuple[Move, ...] = field(default=(), repr=False)
+    in_place_for: str | None = None
+    losses: Mapping[str, str] = field(default_factory=dict)
+    outages: tuple[str, ...] = ()
+    assumptions: tuple[str, ...] = field(default=(), repr=False)
 
 
 @dataclass(frozen=True, repr=False)
@@ -182,11 +191,18 @@ class PoolCapacity(Capacity):
                 f"Running pods stay in place. Scheduled afresh by age they would take {answer.afresh:,} nodes, which "
                 "is a fact about that order, not a need."
             )
+        if answer.in_place_for is not None:
+            yield f"Running pods stay in place. Scheduled afresh, they would leave no room for {answer.in_place_for}."
         if emptied := [name for name, pool in answer.pools.items() if not pool.needed]:
-            yield f"The plan empties {named(emptied)}. If work that is not running now needs a pool, use --keep POOL."
+            yield f"The plan empties {named(emptied)}. If work that is not in the dump needs a pool, use --keep POOL."
         if first := [pod for move in answer.first_moves for pod in move.pods]:
             yield f"The drain first moves {named(first)}, whose places other pods could take."
+        if answer.outages:
+            yield f"These services are down while their only pod moves: {', '.join(answer.outages)}."
         yield from explain_reasons(answer.reasons, "--release")
+        for effect in dict.fromkeys(answer.losses.values()):
+            purposes = [purpose for purpose, own in answer.losses.items() if own == effect]
+            yield f"The plan leaves no room for {', '.join(purposes)}: {effect}."
 
     @property
     def pending(self) -> pd.DataFrame:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Callable, Container, Generator, Iterable, Sequence
+from collections.abc import Callable, Container, Generator, Iterable, Mapping, Sequence, Set
 from typing import Any, NamedTuple, Protocol
 
 from ksched.common import limits
@@ -34,6 +34,13 @@ class Pack(Protocol):
     """Places replicas on nodes, with a seed for ties. The options are those of :class:`Packing`."""
 
     def __call__(self, nodes: Sequence[Node], replicas: Sequence[Replica], seed: int, **options: Any) -> Packing: ...
+
+
+class Placed(NamedTuple):
+    """The ``nodes`` of a trial, and the ``replicas`` with the nodes that they got."""
+
+    nodes: Sequence[Node]
+    replicas: Sequence[Replica]
 
 
 class PoolSizes(NamedTuple):
@@ -88,14 +95,15 @@ class PoolSearch:
         """The replicas that bounds can count on."""
         self._exempt = set(map(_kind, unsaved))
         self._pack = pack
-        self._seeds = seeds
+        self.seeds = seeds
         if cluster.drain:
-            self._seeds = (*seeds, *OTHER_ORDERS)
+            self.seeds = (*seeds, *OTHER_ORDERS)
         self._survive = survive
         self._progress = progress
         self._trials: dict[Sizes, int] = {}
         self._results: dict[tuple[frozenset[str], int], list[Pending]] = {}
         self._placements: dict[frozenset[str], dict[str, str]] = {}
+        self._placed: dict[tuple[frozenset[str], int], Placed] = {}
         self._orders: dict[frozenset[str], DrainOrder] = {}
         self._failed: dict[tuple[Group, Sizes], list[Pending]] = {}
         self._unlucky = seeds[0]
@@ -115,7 +123,7 @@ class PoolSearch:
         """
         lacks_pool = any(not replica.pools and not self._cluster.is_pinned(replica) for replica in self._replicas)
         if lacks_pool or self._survive:
-            self._raise_largest(self._seeds[0])
+            self._raise_largest(self.seeds[0])
         was_raised = False
         while True:
             try:
@@ -126,6 +134,45 @@ class PoolSearch:
             if was_raised:
                 self._form_groups([tuple(range(len(self._pools)))])
             was_raised = True
+
+    def fits(self, names: Set[str], seeds: Sequence[int] = ()) -> bool:
+        """Try any set of nodes with these seeds, or else with all. Leave the pools' orders as they were."""
+        orders = [list(pool.order) for pool in self._pools]
+        failed = dict(self._failed)
+        pending, _ = self._with_any_seed(self._cluster.choose(names), seeds or self.seeds)
+        self._failed = failed
+        for pool, order in zip(self._pools, orders, strict=True):
+            pool.order = order
+        return not pending
+
+    def placed(self, names: frozenset[str], seed: int) -> Placed:
+        """Return the outcome of a trial that these nodes have passed."""
+        return self._placed[names, seed]
+
+    def shares_replicas(self, name: str, others: Iterable[str]) -> bool:
+        """Return whether a node's pool is in one group with that of any of the ``others``."""
+        pool_of = self._cluster.pool_of
+        group = next(self._group_of[number] for number, pool in enumerate(self._pools) if pool.name == pool_of[name])
+        return not {self._pools[number].name for number in group}.isdisjoint(map(pool_of.get, others))
+
+    def resized(self, found: PoolSizes, names: frozenset[str], needs: Mapping[str, str]) -> PoolSizes:
+        """Change a result to other nodes that fit. ``needs`` says for what the further ones stay."""
+        sizes = self._cluster.choose(names)
+        by_pool = {self._cluster.pool_of[name]: need for name, need in needs.items()}
+        limits = [by_pool.get(pool.name, limit) for pool, limit in zip(self._pools, found.limits, strict=True)]
+        in_any_order = found.in_any_order
+        if self._cluster.drain:  # its trials include the other orders
+            in_any_order = sizes
+        elif in_any_order is not None:
+            in_any_order = tuple(map(max, sizes, in_any_order))
+        return found._replace(
+            sizes=sizes,
+            limits=[limit if size else "" for limit, size in zip(limits, sizes, strict=True)],
+            placement=self._placements[names],
+            in_any_order=in_any_order,
+            nodes=self._cluster.nodes(sizes),
+            waves=self._drain_order(sizes).waves,
+        )
 
     # -- bounds and groups ------------------------------------------------------------------------------------
 
@@ -187,8 +234,10 @@ class PoolSearch:
             failing = {self._group(one) for one in pending}
             at_risk = (Pending(replica, (), at_risk=True) for replica in order.at_risk)
             pending += [one for one in at_risk if self._group(one) not in failing]
-            if seed == self._seeds[0] and not pending:
+            if seed == self.seeds[0] and not pending:
                 self._placements[names] = packing.placement()
+            if not pending:
+                self._placed[names, seed] = Placed(self._cluster.nodes(sizes), packing.placed_replicas())
             if self._survive is not None:
                 failing = {self._group(one) for one in pending}
                 lost = packing.losses(self._survive) if len(failing) < len(self._groups) else ()
@@ -198,7 +247,7 @@ class PoolSearch:
             self._results[names, seed] = pending
             trial = f"order {-seed}" if seed in OTHER_ORDERS else f"seed {seed}"
             self._progress(f"{sum(sizes):,} nodes, {trial}: {len(_worst(pending)):,} pending")
-            if seed not in self._seeds:
+            if seed not in self.seeds:
                 return pending
             self._trials[sizes] = max(self._trials.get(sizes, 0), len(_worst(pending)))
             for group in self._groups:
@@ -214,22 +263,12 @@ class PoolSearch:
         if not cluster.drain or all(replica.node is None or replica.node in names for replica in self._replicas):
             return DrainOrder([], [])
         if names not in self._orders:
-            packing = self._pack(cluster.nodes(sizes), self._replicas, self._seeds[0], settled_only=True)
+            packing = self._pack(cluster.nodes(sizes), self._replicas, self.seeds[0], settled_only=True)
             self._orders[names] = drain_order(Movers(cluster, packing, self._replicas), cluster.budgets)
         return self._orders[names]
 
     def _names(self, sizes: Sequence[int]) -> frozenset[str]:
         return frozenset(node.name for node in self._cluster.nodes(tuple(sizes)))
-
-    def _fits(self, names: set[str]) -> bool:
-        """Try any set of nodes, and leave the pools' orders as they were."""
-        orders = [list(pool.order) for pool in self._pools]
-        failed = dict(self._failed)
-        pending, _ = self._with_any_seed(self._cluster.choose(names), self._seeds)
-        self._failed = failed
-        for pool, order in zip(self._pools, orders, strict=True):
-            pool.order = order
-        return not pending
 
     def _group(self, pending: Pending) -> Group:
         return self._group_of[pending.replica.pools[0]] if pending.replica.pools else ()
@@ -267,7 +306,7 @@ class PoolSearch:
     # -- the search -------------------------------------------------------------------------------------------
 
     def _search(self, least: Sequence[int]) -> PoolSizes:
-        sizes, seed = [0] * len(self._pools), self._seeds[0]
+        sizes, seed = [0] * len(self._pools), self.seeds[0]
         walks = {group: self._walk(group, sizes) for group in self._groups}
         for walk in walks.values():
             next(walk)
@@ -278,7 +317,7 @@ class PoolSearch:
                     walk.send(_worst([one for one in pending if self._group(one) == group]))
                 except StopIteration:
                     del walks[group]
-        self._grow_for(self._seeds, sizes)
+        self._grow_for(self.seeds, sizes)
         while (found := self._limits(sizes)) is None:
             pass
         found = self._check(sizes, found)
@@ -286,7 +325,7 @@ class PoolSearch:
             if sizes[number] < size:
                 sizes[number] = size
                 found[number] = "pods that stay pending in a simulated drain"
-        self._grow_for(self._seeds, sizes)
+        self._grow_for(self.seeds, sizes)
         bounds, total = [bound.nodes for bound in self._bounds], sum(map(self._group_bound, self._groups))
         answer = tuple(sizes)
         for number, pool in enumerate(self._pools):
@@ -310,12 +349,12 @@ class PoolSearch:
         balanced: set[int] = set()
         for family in (family for group in self._groups for family in cluster.families(group)):
             unbalanced = kept
-            kept = balanced_over_zones(cluster, sorted(family, key=self._shrinks_first)[::-1], kept, self._fits)
-            kept = with_new_nodes_balanced(cluster, family, kept, self._fits)
+            kept = balanced_over_zones(cluster, sorted(family, key=self._shrinks_first)[::-1], kept, self.fits)
+            kept = with_new_nodes_balanced(cluster, family, kept, self.fits)
             if kept != unbalanced:
                 balanced.update(family)
         while True:
-            smaller = without_empty_nodes(cluster, kept, self._placements[frozenset(kept)], self._fits)
+            smaller = without_empty_nodes(cluster, kept, self._placements[frozenset(kept)], self.fits)
             if smaller == kept:
                 break
             kept = smaller
@@ -343,7 +382,7 @@ class PoolSearch:
         too_few, step = {}, 0
         while pending := (yield):
             before = list(sizes)
-            number, step = self._grow(pending, sizes, self._seeds[0], 2 * step)
+            number, step = self._grow(pending, sizes, self.seeds[0], 2 * step)
             too_few = {number: before[number]}
         order = sorted(group, key=self._shrinks_first)
         floors = [(number, 0) for number in order]
@@ -387,8 +426,7 @@ class PoolSearch:
                 continue
             fewer, group = tuple(size - (at == number) for at, size in enumerate(sizes)), self._group_of[number]
             pending = (
-                self._failed.get((group, tuple(fewer[at] for at in group)))
-                or self._with_any_seed(fewer, self._seeds)[0]
+                self._failed.get((group, tuple(fewer[at] for at in group))) or self._with_any_seed(fewer, self.seeds)[0]
             )
             if not pending and number not in balanced:
                 sizes[number] -= 1

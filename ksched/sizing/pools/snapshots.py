@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import math
 import sys
-from collections.abc import Iterable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import lru_cache, partial
 from pathlib import Path
@@ -15,14 +16,14 @@ from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.experiments.file import SEED, plain_keys, rewritten
 from ksched.experiments.plan import Plan, make_plan
-from ksched.features.freed_nodes.reasons import JOB_FAILURE, NO_REPLACEMENT, SHARED_VOLUME
-from ksched.framework import TieBreak
+from ksched.features.freed_nodes.reasons import CRON_JOB, JOB_FAILURE, NO_REPLACEMENT, SHARED_VOLUME
+from ksched.framework import SchedulerConfiguration, TieBreak
 from ksched.framework.cache import node_table
 from ksched.framework.configure.private_copy import PrivateCopy
 from ksched.framework.configure.profile import Profile
 from ksched.framework.diagnostics.plugin_watch import unknown_names_of, watching_plugins
 from ksched.framework.kubernetes.version import version_of_nodes
-from ksched.objects import Node
+from ksched.objects import Job, Node
 from ksched.objects.wellknown import PRICE_ANNOTATION, ZONE_LABEL
 from ksched.runs.cluster_options import FEATURE_KEYS
 from ksched.runs.input_names import trace_names
@@ -30,18 +31,26 @@ from ksched.runs.run_spec import RunSpec
 from ksched.sizing.pools.budgets import is_ready
 from ksched.sizing.pools.cluster import Replica, SizedCluster
 from ksched.sizing.pools.completeness import check_budgets, is_snapshot
-from ksched.sizing.pools.drain_script import drain_flags, first_moves
+from ksched.sizing.pools.drain_script import assumptions, drain_flags, first_moves
 from ksched.sizing.pools.limits import named, obstacle
 from ksched.sizing.pools.packing import Packing, needs_queue, tolerates_cordon, uncached
 from ksched.sizing.pools.plan import PoolPlan, PoolPlanner
 from ksched.sizing.pools.platforms import PLATFORM_LABELS
 from ksched.sizing.pools.rehearsal import Rehearsal, Setback
 from ksched.sizing.pools.result import PoolAnswer, PoolCapacity, PoolSize
+from ksched.sizing.pools.spare_nodes import Loss
+from ksched.sizing.pools.templates import (
+    WorkloadTemplate,
+    unknown_deployments,
+    with_unknown_devices,
+    workload_templates,
+)
+from ksched.sizing.pools.trials import Trials
 from ksched.sizing.targets import Point, Sample, Target
 from ksched.tables.known_names import KnownNames
 from ksched.tables.remedies import SIZING
 from ksched.traces import Trace
-from ksched.traces.kubernetes.controllers import CONTROLLERS_VERSION, jobs_without_failure_policies
+from ksched.traces.kubernetes.controllers import CONTROLLERS_VERSION, TEMPLATES_VERSION, jobs_without_failure_policies
 from ksched.traces.kubernetes.recorded import is_cluster, require_nodes
 from ksched.traces.kubernetes.scheduler_names import with_profiles
 from ksched.traces.replaying.nodes import cluster_nodes
@@ -118,7 +127,8 @@ def size_pools(
             if survive == "zone" and len(set(cluster.zone_of.values()) - {""}) < 2:
                 hint = f"at least two values of the label {ZONE_LABEL} are needed; otherwise use --survive node"
                 raise InputError("the cluster has no second zone to survive in", where="survive", hint=hint)
-            planner = _planner(cluster, policy, spec, seeds, survive, progress)
+            templates = workload_templates(cluster)
+            planner = _planner(cluster, templates, policy, spec, seeds, survive, progress)
             plugins = [plugin.record for profile in profiles for plugin in profile.plugins()]
             known_names = partial(_known_names, trace, cluster, profiles[0])
             with unknown_names_of(profiles, known_names, SIZING) as unknown, watching_plugins(plugins) as watch:
@@ -133,10 +143,12 @@ def size_pools(
             points[policy] = {float(total): Point([target], one, (one,)) for total, one in samples.items()}
     present = {name: cluster.pool_of[name] for name in cluster.present}
     evicted = [pod for answer in answers.values() for node in answer.drain_steps for pod in cluster.residents[node]]
+    removes_nodes = any(cluster.removal_order(answer.nodes) for answer in answers.values())
     warnings = (
         *filter(None, [no_script]),
         *(choice.reason for choice in plan.choices),
         *dict.fromkeys(warning.message for warning in (*of_plugins, *remarks(trace, "snapshot"))),
+        *(_unchecked_warnings(cluster, templates) if removes_nodes else ()),
         *_warnings(cluster, survive),
         *_template_warnings(trace, cluster, cluster.replicas if survive else evicted),
         *_drain_warnings(evicted),
@@ -162,7 +174,13 @@ def _with_costs(result: PoolCapacity, cluster: SizedCluster) -> PoolCapacity:
 
 
 def _planner(
-    cluster: SizedCluster, policy: str, spec: RunSpec, seeds: Sequence[int], survive: str | None, progress: bool
+    cluster: SizedCluster,
+    templates: Sequence[WorkloadTemplate],
+    policy: str,
+    spec: RunSpec,
+    seeds: Sequence[int],
+    survive: str | None,
+    progress: bool,
 ) -> PoolPlanner:
     tie_break = TieBreak(spec.config["cluster"]["scheduler"]["tie_break"])
 
@@ -170,24 +188,30 @@ def _planner(
         with PrivateCopy().active() as copy:
             return Packing(cluster, profiles_of(spec, copy), nodes, replicas, seed, tie_break, **options)
 
-    def rehearse(nodes: Sequence[Node], waves: Sequence[Sequence[Replica]]) -> list[Setback]:
+    def configure() -> SchedulerConfiguration:
         assert spec.scheduler is not None
+        configuration = spec.scheduler.load()
+        return replace(configuration, profiles=tuple(map(uncached, configuration.profiles)))
+
+    def rehearse(nodes: Sequence[Node], waves: Sequence[Sequence[Replica]]) -> list[Setback]:
         with PrivateCopy().active():
-            configuration = spec.scheduler.load()
-            configuration = replace(configuration, profiles=tuple(map(uncached, configuration.profiles)))
-            return Rehearsal(cluster, configuration, nodes, seeds[0], tie_break, waves).run()
+            return Rehearsal(cluster, configure(), nodes, seeds[0], tie_break, waves).run()
 
     def show(text: str) -> None:
         if progress and (sys.stderr.isatty() or len(cluster.present) >= _MANY_NODES):
             sys.stderr.write(f"{policy}, {text}\n")
 
-    return PoolPlanner(cluster, pack, rehearse, seeds[:1] if tie_break is TieBreak.NAME else seeds, survive, show)
+    new_trials = partial(Trials, cluster, configure=configure, seed=seeds[0], tie_break=tie_break)
+    distinct_seeds = seeds[:1] if tie_break is TieBreak.NAME else seeds
+    return PoolPlanner(cluster, pack, rehearse, templates, new_trials, distinct_seeds, survive, show)
 
 
 def _answer(cluster: SizedCluster, plan: PoolPlan) -> PoolAnswer:
     sized = plan.sized
     names = [pool.name for pool in cluster.pools]
     rows = zip(cluster.pools, sized.sizes, sized.bounds, sized.limits, strict=True)
+    steps = _drain_steps(cluster, sized.nodes)
+    moves = first_moves(sized.waves, cluster.replicas, sized.placement)
     return PoolAnswer(
         None if plan.unplaceable else sum(sized.sizes),
         in_any_order=None if sized.in_any_order is None else dict(zip(names, sized.in_any_order, strict=True)),
@@ -197,12 +221,36 @@ def _answer(cluster: SizedCluster, plan: PoolPlan) -> PoolAnswer:
         reasons=plan.reasons,
         added={node.name: cluster.pool_of[node.name] for node in sized.nodes if node.name not in cluster.present},
         afresh=plan.afresh,
-        drain_steps=_drain_steps(cluster, sized.nodes),
-        first_moves=first_moves(sized.waves, cluster.replicas, sized.placement),
+        in_place_for=plan.in_place_for,
+        losses=dict(map(_described, plan.losses)),
+        outages=_outages(cluster, steps),
+        drain_steps=steps,
+        first_moves=moves,
+        assumptions=assumptions(cluster, steps, moves) if steps else (),
         placement=sized.placement,
         unplaceable={one.replica.pod.key: obstacle([one]) for one in plan.unplaceable},
         unsaved={one.replica.pod.key: obstacle([one._replace(loss=None)]) for one in plan.unsaved},
     )
+
+
+def _described(loss: Loss) -> tuple[str, str]:
+    template = loss.template
+    if not template.is_idle:
+        return template.purpose, loss.effect
+    if template.rule == CRON_JOB:
+        return f"a Job of the suspended {template.title}", loss.effect
+    return f"a first replica of {template.title}", loss.effect
+
+
+def _outages(cluster: SizedCluster, leaving: Container[str]) -> tuple[str, ...]:
+    """Name the services whose only ready pod is on a node that leaves."""
+    hosts = defaultdict(list)
+    for replica in cluster.replicas:
+        owner = replica.pod.pod.metadata.controller
+        is_service = owner is not None and owner.kind != Job.KIND
+        if is_service and replica.node is not None and is_ready(replica.pod):
+            hosts[replica.workload].append(replica.node)
+    return tuple(sorted(service for service, nodes in hosts.items() if len(nodes) == 1 and nodes[0] in leaving))
 
 
 def _drain_steps(cluster: SizedCluster, kept: Sequence[Node]) -> dict[str, tuple[str, ...]]:
@@ -265,6 +313,19 @@ def _template_warnings(trace: Trace, cluster: SizedCluster, replaced: Sequence[R
     changed = [replica.workload for replica in cluster.replicas if replica.replaced().pod.spec is not replica.pod.spec]
     if changed and not cluster.drain:
         yield f"pods keep their current specs, but their templates differ, which --drain counts: {named(changed)}"
+
+
+def _unchecked_warnings(cluster: SizedCluster, templates: Sequence[WorkloadTemplate]) -> Iterator[str]:
+    """Say which rollouts and Jobs could not be tried."""
+    if CONTROLLERS_VERSION <= cluster.trace.manifest.importer_version < TEMPLATES_VERSION:
+        yield "ksched 0.18.0 or earlier imported this dump, so it lacks CronJobs and the nodes' UIDs; import it again"
+    if unknown := unknown_deployments(templates, cluster.replicas):
+        yield (
+            f"the dump lacks Deployments, so no room is kept for their rollouts: {named(unknown)}; "
+            "`ksched snapshot` exports them and the CronJobs"
+        )
+    if claiming := with_unknown_devices(templates):
+        yield f"no devices are kept for the claims of workloads without pods; use --keep POOL: {named(claiming)}"
 
 
 def _drain_warnings(evicted: Sequence[Replica]) -> Iterator[str]:
