@@ -173,7 +173,9 @@ def test_kubectl_carries_out_the_plan(tmp_path, build, most):
         build(cluster)
         cluster.wait(cluster.is_healthy)
         command("snapshot", "-o", tmp_path / "cluster.json", "--kubeconfig", plane.kubeconfig)
-        print(command("capacity", tmp_path / "cluster.json", "--drain", "--release", "scratch-data", "-o", tmp_path))
+        # Without room for rollouts, the drain is as tight as it can be.
+        released = ("--release", "scratch-data", "--release", "rollout")
+        print(command("capacity", tmp_path / "cluster.json", "--drain", *released, "-o", tmp_path))
         kept = {row["node"] for row in read_rows(tmp_path / "nodes.csv") if row["action"] == "keep"}
         assert len(kept) <= most
         if build is constrained_pods_first:
