@@ -35,7 +35,8 @@ class JobProgress:
         row = job.row
         placed = len(job.nodes)
         row.add_progress(now)
-        if job.was_interrupted and not (placed and row.ran_s_rate):
+        # A job that has yet to run here may replace one that a crash has ended.
+        if (job.was_interrupted or not row.ran_s) and not (placed and row.ran_s_rate):
             self._set_back(job)
         row.since = now
         row.works_since = now
@@ -47,7 +48,7 @@ class JobProgress:
             self._follow_pods(job, now)
 
     def _follow_pods(self, job: Job, now: int) -> None:
-        """Let a job progress like the one of its own pods that is expected to end last."""
+        """Let a job progress like its own pod that is expected to end last, or like all of them if they take turns."""
         row = job.row
         own_pods = [uid for uid in job.nodes if uid not in job.workers]
         if not own_pods:
@@ -56,9 +57,11 @@ class JobProgress:
         share = len(own_pods) / row.pods if job.submitted else 1
         executions = [self._execution(job, uid, row.done_s_rate / share, now) for uid in own_pods]
         last = max(executions, key=_lateness(row.expected_s))
-        row.done_s_rate = last.speed * share
         row.works_since = last.works_from_ns
-        if not job.submitted:
+        if job.submitted:
+            row.done_s_rate = sum(execution.speed for execution in executions) / row.pods
+        else:
+            row.done_s_rate = last.speed
             row.done_s = last.done_s
 
     def _execution(self, job: Job, uid: str, size_factor: float, now: int) -> Execution:

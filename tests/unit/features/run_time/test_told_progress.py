@@ -87,6 +87,29 @@ def test_the_time_left_starts_from_the_estimate():
     assert told(result, "a", 14)[["left_s", "end_s"]].tolist() == [493, 1000]
 
 
+class WatchesWaiting(Watcher):
+    def decide(self, plan, jobs):
+        for row in np.flatnonzero(~jobs.running):
+            plan.record(waiting_left_s=jobs.left_s[row])
+        super().decide(plan, jobs)
+
+
+def test_a_job_that_waits_after_a_crash_keeps_its_checkpoint():
+    jobs = {"job": ["a"], "submit": [0], "run": [60], "cpu": 1}
+    crash = {"at": "25s", "for": "6s", "node_crash": {"node": "n"}}
+    faults = {"schedule": [crash], "checkpoints": [{"every": "10s"}]}
+    result = evaluate(WatchesWaiting, jobs, {"name": ["n"], "cpu": [1]}, faults=faults)
+    assert result.table("plugin_values")["waiting_left_s"].dropna().unique().tolist() == [60, 40]
+
+
+def test_an_elastic_job_progresses_like_all_its_pods():
+    jobs = {"job": ["a"], "submit": [0], "run": [56], "cpu": 1, "replicas": 4, "gang_min": 2}
+    result = evaluate(Watcher, jobs, {"cpu": [2, 2], "speed": [1, 0.5]}, run_time={"scaling": {0.5: 0.6, 2: 1.5}})
+    # The fast pods end at 56 s. The slow ones have done half, and get twice their speed from the pods that take over.
+    assert told(result, "a", 28)["left_s"] == 56 - 28 * 0.75
+    assert told(result, "a", 63)["end_s"] == result.table("jobs")["jct_s"].item() == 84
+
+
 class LooksAtRunningPods:
     name = "LooksAtRunningPods"
 
