@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import wraps
-from numbers import Real
+from numbers import Integral, Real
 from typing import Any, ParamSpec, TypeVar
 
 import numpy as np
@@ -54,6 +54,7 @@ class _IgnoreDivision:
 
 ignoring_division_by_zero = _IgnoreDivision()
 _ROUNDING_ERROR = 1e-9
+_MAX_EXACT_FLOAT = 2**53
 _MAX_INT64 = np.iinfo(np.int64).max
 
 
@@ -63,12 +64,12 @@ def raw_scores(plugin: PluginRecord, scores: Any, n: int, method: str = "score")
     Scores that neither type can hold keep their own, which is uint64 or longdouble.
     """
     if type(scores) is list and all(isinstance(score, Real) for score in scores):
-        scores = np.array(scores)
+        scores = _exact_array(scores)
     if not isinstance(scores, np.ndarray) or scores.shape != (n,) or scores.dtype.kind not in "iuf":
         expected = f"int64[{n}] or float64[{n}]"
         hint = "return one number per row of the nodes given"
         if getattr(scores, "dtype", None) == np.object_:
-            hint += ". NumPy holds integers beyond 64 bits as objects: use smaller factors, or subtract a constant"
+            hint += ". No type of NumPy holds these large integers exactly: use smaller factors, or subtract a constant"
         raise wrong_answer(plugin, method, scores, expected, hint)
     if hasattr(scores, "mask"):
         return _unmasked(plugin, scores, method)
@@ -78,6 +79,15 @@ def raw_scores(plugin: PluginRecord, scores: Any, n: int, method: str = "score")
     if kind == "u" and _exceeds_int64(scores):
         return scores
     return scores.astype(np.int64, copy=False)
+
+
+def _exact_array(scores: list[Any]) -> Any:
+    """Convert a list. It becomes objects, which are refused, where NumPy would round large integers to floats."""
+    array = np.array(scores)
+    if array.dtype.kind != "f" or not (np.abs(array) >= _MAX_EXACT_FLOAT).any():
+        return array
+    is_rounded = any(isinstance(score, Integral) and int(score) != float(score) for score in scores)
+    return np.array(scores, dtype=object) if is_rounded else array
 
 
 def _exceeds_int64(scores: Any) -> bool:

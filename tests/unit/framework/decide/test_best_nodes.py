@@ -143,7 +143,7 @@ def test_the_default_normalizer_refuses_negative_scores(values, reverse, local):
 @pytest.mark.parametrize(
     ("values", "hint"),
     [
-        (np.array([10**30, 10**30 + 1]), "beyond 64 bits"),
+        (np.array([10**30, 10**30 + 1]), "large integers"),
         (np.ma.array([2**63, 0], mask=[0, 1], dtype=np.uint64), "fit into int64"),
     ],
 )
@@ -151,6 +151,14 @@ def test_integers_that_no_array_can_order_are_refused(values, hint):
     with pytest.raises(PluginError) as caught:
         decide(values)
     assert hint in caught.value.hint
+
+
+@pytest.mark.parametrize("values", [[2**60, 2**60 + 1, 0.0], [2**63, 2**63 + 1, 0]])
+def test_a_list_is_not_rounded(values):
+    plugin = scoring(lambda pod, nodes: values, local=False)
+    with pytest.raises(PluginError) as caught:
+        framework(table_of(NODES[:3]), plugin).schedule(pod())
+    assert "large integers" in caught.value.hint
 
 
 def test_a_cache_refuses_to_round_large_integers_to_the_floats_of_another_call():
