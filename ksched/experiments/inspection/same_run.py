@@ -32,13 +32,18 @@ _MAX_NAMED = 4
 def require_same_inputs(spec: RunSpec, facts: Mapping[str, Any]) -> None:
     """Raise NoReplay unless a rebuilt run has the user's code and files of the one with this run.json."""
     changed = []
+    doubt = ""
     for name, digest in spec.plugin_hashes.items():
-        if users_part(digest) not in ("", users_part(facts["plugins"].get(name, ""))):
-            changed.append(name)
+        stored = facts["plugins"].get(name, "")
+        if users_part(digest) in ("", users_part(stored)):
+            continue
+        changed.append(name)
+        if users_part(digest) != digest and users_part(stored) == stored:
+            doubt = ", or ksched did: the run has one hash for this code and the parts of ksched that it imports"
     changed += changed_used_files(spec, facts)
     if changed:
         hint = "restore it, or run the experiment again; `replay: {decisions: counted}` then stores the decisions"
-        raise NoReplay(f"{first_of(changed, _MAX_NAMED)} changed after the run", hint=hint)
+        raise NoReplay(f"{first_of(changed, _MAX_NAMED)} changed after the run{doubt}", hint=hint)
 
 
 def has_same_schedule(stored: pa.Table, made: pa.Table, until_us: float = inf) -> bool:

@@ -7,7 +7,7 @@ from contextlib import suppress
 from functools import cached_property, partial
 from typing import NamedTuple
 
-from ksched.errors import PluginError
+from ksched.errors import NoReplay, PluginError
 from ksched.report.analysis.limits import Limit, Limits
 from ksched.report.analysis.rules import Quotas, Rules, Violation, combined, quotas_of, rules_of
 from ksched.report.analysis.work import Work, mean_work, work_of
@@ -101,7 +101,7 @@ def measure(run: RunTables, limits: Limits, quotas: Quotas | None = None) -> Mea
     for limit in limits.rows:
         read = partial(_read, run, limit)
         # The comparison reports the failure, and the judge that the limit is unchecked.
-        with suppress(PluginError):
+        with suppress(PluginError, NoReplay):
             key = ("reading", limit.key, limit.metric.name)
             readings[limit.key] = Reading(*(kept(run.run, key, read) if has_shipped_code(limit.metric) else read()))
     return Measures(work, rules, readings)

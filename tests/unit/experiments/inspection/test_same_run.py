@@ -111,6 +111,19 @@ def test_a_comparison_leaves_out_the_metrics_that_need_the_replay(original, edit
 
 
 @pytest.mark.slow
+def test_a_limit_on_such_a_metric_does_not_stop_the_comparison(original, edit, tmp_path):
+    @metric("mean_score", title="Mean score", unit="points", better="lower")
+    def mean_score(run):
+        return run.decisions["score"].mean()
+
+    tables = {"workload": original / "jobs.csv", "nodes": original / "nodes.csv"}
+    keys = {"metrics": [mean_score], "limits": {"mean_score": 1000}, "output": tmp_path, "jobs": 1, "progress": False}
+    ksched.evaluate({"near": f"{original}/policy.py:Near"}, **tables, **keys)
+    edit("policy.py", "OFFSET = 1", "OFFSET = 900")
+    assert list(ksched.compare(tmp_path, metrics=[mean_score]).failed_metrics) == ["mean_score"]
+
+
+@pytest.mark.slow
 def test_the_input_tables_may_change_where_the_trace_is_stored(original, edit, tmp_path):
     tables = {"workload": original / "jobs.csv", "nodes": original / "nodes.csv"}
     ksched.evaluate({"near": f"{original}/policy.py:Near"}, **tables, output=tmp_path, jobs=1, progress=False)
