@@ -149,7 +149,9 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
     @property
     def read_through_model(self) -> tuple[set[str], set[str]]:
         """The run times and the job columns that the model has read, if a plugin could get them from it."""
-        if "model" not in self.columns_read:
+        # The end of a running job contains the model's answers too, and reading it notes the job's estimate.
+        has_answers = "run times by node" in self.inputs_read or self.run_times_read
+        if not (has_answers or "model" in self.columns_read):
             return set(), set()
         run_times, columns, *_ = self.of_models
         return run_times - {REQUESTED_RUN}, columns["job"]  # the framework itself reads the requested ones

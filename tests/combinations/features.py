@@ -943,7 +943,7 @@ def model_with_state(s, rng):
 
 @feature(0.6, needs="model_with_state")
 def reads_model(s, rng):
-    s.enable("transfer.py:WarmFirst")
+    s.policy = merged(s.policy, {"score": {"transfer.py:WarmFirst": 1}})
 
 
 @feature(0.12, needs="gangs")

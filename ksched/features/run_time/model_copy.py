@@ -114,9 +114,13 @@ class ModelView:
     """What ``nodes.model`` is: the attributes and methods of a copy."""
 
     __slots__ = ("__copy",)
+    __copy: ModelCopy
 
     def __init__(self, copy: ModelCopy) -> None:
-        self.__copy = copy
+        object.__setattr__(self, "_ModelView__copy", copy)
+
+    def __setattr__(self, name: str, value: object) -> None:
+        raise AttributeError(f"a policy cannot set nodes.model.{name}; only the model's hooks change its state")
 
     def __getattr__(self, name: str) -> Any:
         return self.__copy.read(name)

@@ -50,7 +50,7 @@ class PurityCheck:
         if changed:
             raise InputError(
                 f"{type(self._instance).__name__} changes {min(changed)} when it is asked or read, but the policy "
-                "also asks about nodes on which the pod never runs",
+                "also asks about nodes on which the pod never runs. A policy must not change it either",
                 where="run_time.model",
                 hint="change the state only in pod_started(self, pod, node) and pod_ended(self, pod, node); "
                 "load data in __init__, and remember answers with functools.cache",

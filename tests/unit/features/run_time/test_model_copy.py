@@ -216,6 +216,17 @@ def test_a_policy_that_reads_a_model_which_knows_the_future_is_an_oracle(model, 
     assert "which a real scheduler does not know" in " ".join(str(result.answer).split())
 
 
+class SavesState:
+    def added_seconds(self, pod, node):
+        return pod.column("run") / 10
+
+
+@pytest.mark.parametrize("pair", [(Silent, Asking), (SilentQueue, AskingQueue)], ids=["score", "job policy"])
+def test_a_policy_that_asks_such_a_model_is_an_oracle_too(pair):
+    result = evaluate(dict(zip(("silent", "asking"), pair, strict=True)), SavesState, calls().assign(time_limit=100))
+    assert result.answer.assumptions.foresight == {"outcomes": ("asking",)}
+
+
 class Lottery:
     def __init__(self):
         self.generators = {"python": random.Random(1), "numpy": np.random.default_rng(1)}
