@@ -18,7 +18,7 @@ FEATURE_KEYS = {feature.key: feature for feature in feature_classes() if feature
 REALISTIC: dict[str, dict[str, Any]] = {
     "apiserver": {"request": "8ms", "response": "2ms", "watch": "1ms"},
     "scheduler": {"decision": "500us", "rate_limit": True},
-    "controllers": {"client": {}},
+    "controllers": {"client": {}, "job_sync_batch": "1s"},
 }
 """The preset ``realistic``. docs/conformance.md says how it was measured."""
 
@@ -47,7 +47,8 @@ class ClusterOptions(_FeatureOptions, ClusterConfig):
     preset: Literal["ideal", "realistic"] = Field(
         "ideal",
         description="`realistic` gives the api-server's latencies and the scheduler's decision time measured values, "
-        "and applies the rate limits of kube-scheduler and of the controllers; keys that are set take precedence",
+        "and applies the rate limits of kube-scheduler and of the controllers, and the Job controller's batching; "
+        "keys that are set take precedence",
     )
     scheduler: SchedulerModel = SchedulerModel()
     full_model: bool = Field(

@@ -38,7 +38,8 @@ class ControllersConfig(Options):
     per-item retry back-off. ``max_delay``: maximum per-item retry back-off; a Job's is always from 1 s to 1 min.
     ``qps``: a controller's retries per second;
     ``client`` limits its requests. ``burst``: retries that a controller may make at once. ``job_sync_batch``: how long
-    the Job controller waits after a pod event for more of them. ``job_backoff``: a Job's initial back-off after failed
+    the Job controller waits after a pod event for more of them; if unset, it waits upstream's 1 s, but replaces a pod
+    that a policy has stopped or moved at once. ``job_backoff``: a Job's initial back-off after failed
     pods. ``job_max_backoff``: a Job's maximum back-off. ``burst_replicas``: creations or deletions one ReplicaSet sync
     may make. ``expectations_timeout``: after this long a controller stops waiting for events it expected.
     ``provisioning``: how long it takes to make a volume. ``node_monitor_period``: interval of node health checks.
@@ -59,7 +60,7 @@ class ControllersConfig(Options):
     max_delay: Duration = 1000 * SECOND
     qps: PositiveInt = 10
     burst: PositiveInt = 100
-    job_sync_batch: Duration = 1 * SECOND
+    job_sync_batch: Duration | None = None
     job_backoff: Duration = 10 * SECOND
     job_max_backoff: Duration = 10 * MINUTE
     burst_replicas: PositiveInt = 500
@@ -75,3 +76,13 @@ class ControllersConfig(Options):
     terminated_pods: NonNegativeInt = 12_500
     # Omitted if unset, so that stored configurations stay unchanged.
     client: ClientLimit | None = Field(default=None, exclude_if=lambda limit: limit is None)
+
+    @property
+    def job_batch_period(self) -> int:
+        """How long the Job controller collects events (ns)."""
+        return SECOND if self.job_sync_batch is None else self.job_sync_batch
+
+    @property
+    def replaces_at_once(self) -> bool:
+        """Whether the Job controller skips that period after the loss of a pod that causes no back-off."""
+        return not self.job_sync_batch

@@ -114,6 +114,11 @@ class Confinement:
             return planner.fits_now(shapes)
         return self._confine_reserved(job, start, pods, shapes)
 
+    def confine_again(self, job: Job, start: Start, pods: list[PodView]) -> None:
+        """Keep pods whose own reservation has ended off the capacity of the other starts."""
+        unplanned = start._replace(nodes=[], shapes=[], devices=[])
+        self._confine_reserved(job, unplanned, pods, self._capacity.shapes_of(pods))
+
     def pin_scattered(self, job: Job, start: Start, pods: list[PodView]) -> None:
         """Give each of some unequal pods a node on which it leaves room for the others, if there are such nodes."""
         capacity = self._capacity
@@ -179,6 +184,10 @@ class Confinement:
     def landed_elsewhere(self, start: Start, uids: list[str]) -> bool:
         """Return whether admitted pods leave other capacity than was planned."""
         table = self._capacity.table
-        if len(self._capacity.examples) > 1 and sorted(filter(None, map(table.node_of, uids))) != sorted(start.nodes):
-            return True
-        return any(start.devices) and list(map(table.devices_of, uids)) != start.devices
+        if len(self._capacity.examples) == 1 and not any(start.devices):
+            return False  # wherever equal pods land, they leave room for as many more
+        # Pods that swap their nodes leave the same capacity only if their shapes and devices are equal.
+        planned = zip_longest(start.nodes, start.shapes, start.devices, fillvalue=())
+        devices = map(table.devices_of, uids) if start.devices else ()
+        landed = zip_longest(map(table.node_of, uids), start.shapes, devices, fillvalue=())
+        return Counter(planned) != Counter(landed)

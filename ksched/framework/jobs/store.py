@@ -80,6 +80,8 @@ class Job:
     """Whether ``done_s`` accounts for its last interruption. It does at once if a job policy stops it by a rule."""
     has_stalled = False
     """Whether admitted pods of it have found no node, so that free capacity may not be all that it needs."""
+    preempted_in_vain_at = -1
+    """When it last stalled on the nodes of its victims (ns). It preempts nobody else at that instant."""
     awaits_retry = False
     """Whether it is stalled, and its next attempt is up to a plan instead of the scheduling queue."""
     unfinished: frozenset[int] = frozenset()

@@ -183,7 +183,10 @@ class WorkQueue:
         if delay <= 0:
             self.add(key)
             return
-        due = self._kernel.now + delay
+        self.add_at(key, self._kernel.now + delay)
+
+    def add_at(self, key: Key, due: int) -> None:
+        """Sync ``key`` once the messages of that instant have arrived, unless it is already due earlier."""
         pending = self._delayed.get(key)
         if pending is not None:
             if pending.time <= due:

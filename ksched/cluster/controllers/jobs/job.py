@@ -71,6 +71,8 @@ class JobController(Controller):
         self._failures: dict[str, Failures] = {}
         self._at_rest: dict[str, tuple[Job, Sequence[Pod]]] = {}
         """The Jobs whose last sync did nothing, with the objects that it saw."""
+        self._hurried: set[str] = set()
+        """The Jobs whose missing pods are created without a batch period."""
         self.orphans = WorkQueue(context.kernel, self.release, context.config, backoff=_API_BACKOFF)
         self._pods = Owned(context, Pod, Job, self._enqueue_batched)
         self._tracker = Tracker(context)
@@ -93,15 +95,26 @@ class JobController(Controller):
                 self.orphans.add((pod.namespace, pod.name))
 
     def _enqueue_batched(self, key: str) -> None:
-        self.queue.add_after(key, self._config.job_sync_batch)
+        self.queue.add_after(key, self._config.job_batch_period)
 
     def _pod_updated(self, old: Pod, new: Pod) -> None:
         if is_tracked(new):
             meta = new.metadata
             if (meta.controller is None or meta.deletion_timestamp is not None) and self._is_orphan(new):
                 self.orphans.add((new.namespace, new.name))
+            elif self._config.replaces_at_once and not is_active(new) and is_active(old):
+                self._pod_lost(new)
         elif is_tracked(old):
             self._pod_deleted(new)
+
+    def _pod_lost(self, pod: Pod) -> None:
+        job = self._pods.owner_of(pod)
+        if job is not None and not causes_backoff(pod, self._moved_pods):
+            self._hurry(job.key)
+
+    def _hurry(self, key: str) -> None:
+        self._hurried.add(key)
+        self.queue.add_at(key, self._kernel.now)
 
     def _pod_deleted(self, pod: Pod) -> None:
         job = self._pods.owner_of(pod)
@@ -130,6 +143,7 @@ class JobController(Controller):
         last = self._at_rest.pop(key, None)
         if job is None or finished_condition(job) is not None:
             self._failures.pop(key, None)
+            self._hurried.discard(key)
             if job is None:
                 self._pods.expectations.forget(key)
                 self._tracker.forget(key)
@@ -306,18 +320,22 @@ class JobController(Controller):
         if surplus:
             return (yield from self._delete(sync, surplus))
         awaited = sync.terminating if spec.pod_replacement_policy == "Failed" else 0
-        missing = min(wanted - awaited - sync.active, MAX_PODS_PER_SYNC)
+        missing = wanted - awaited - sync.active
+        is_hurried = job.key in self._hurried
+        self._hurried.discard(job.key)
         if missing <= 0:
             return None
         wait = sync.failures.wait(self._kernel.now, self._config.job_backoff, self._config.job_max_backoff)
         if wait and spec.backoff_limit_per_index is None:
-            self.queue.add_after(job.key, max(wait, self._config.job_sync_batch))
+            self.queue.add_after(job.key, max(wait, self._config.job_batch_period))
             return None
-        new = self._new_pods(sync, missing)
+        new = self._new_pods(sync, min(missing, MAX_PODS_PER_SYNC))
         if not new:
             return None
         created, failure = yield from self._pods.create(job.key, new)
         sync.active += created
+        if is_hurried and failure is None and missing > MAX_PODS_PER_SYNC:
+            self._hurry(job.key)
         return failure
 
     def _surplus(self, sync: JobSync, at_least: int) -> list[Pod]:
@@ -371,7 +389,7 @@ class JobController(Controller):
         waits = {i: indexes.wait_for_index(sync.last_failures.get(i), self._clock, first, longest) for i in free}
         ready = [index for index, wait in waits.items() if not wait]
         if waits and not ready:
-            self.queue.add_after(job.key, max(min(waits.values()), self._config.job_sync_batch))
+            self.queue.add_after(job.key, max(min(waits.values()), self._config.job_batch_period))
         return ready
 
     def _delete(self, sync: JobSync, pods: list[Pod]) -> Any:

@@ -64,8 +64,7 @@ def test_every_actor_pays_the_same_under_one_rule(monkeypatch, actor, pods, plai
     overhead_s = {"resume": 30, "restart": 0}[rule]
     result = moved_by(actor, rule, rule, pods=pods)
     assert len(result.table("pods").query("job == 'moved'")) == 2 * pods
-    # The Job controller takes a second to replace a pod.
-    assert extra_time_s(result, rule) == overhead_s + 1
+    assert extra_time_s(result, rule) == overhead_s
 
 
 @pytest.mark.parametrize("actor", ["plan.move", "cluster-autoscaler", "karpenter"])
