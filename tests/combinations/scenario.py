@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import math
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from random import Random
 
@@ -84,6 +84,12 @@ class Job:
     preemptible: bool | None = None
     image: str | None = None
     image_b: int | None = None
+    differences: dict[int, dict] = field(default_factory=dict)
+    """By replica, the fields in which it differs from the job."""
+
+    def replica(self, index: int) -> Job:
+        """Return the job with the requests and the placement of one replica."""
+        return replace(self, **self.differences[index]) if index in self.differences else self
 
     @property
     def size(self) -> int:
@@ -253,10 +259,11 @@ class Scenario:
             rows.setdefault("signals", []).append({"name": "speed", "column": "node"} | series)
         if self.speed_matrix:
             rows["speeds"] = [{"speeds": speeds} for speeds in self.speed_matrix]
-        specs = [json.dumps(merged(self.template, job.placement)) for job in jobs]
+        replicas = [jobs[pod["workload_id"]].replica(pod["index"]) for pod in pods]
+        specs = [json.dumps(merged(self.template, replica.placement)) for replica in replicas]
         if set(specs) != {"{}"}:
             rows["templates"] = [{"spec_ref": specs.index(spec), "spec": spec} for spec in dict.fromkeys(specs)]
-            rows["pods"] = [pod | {"spec_ref": specs.index(specs[pod["workload_id"]])} for pod in rows["pods"]]
+            rows["pods"] = [pod | {"spec_ref": specs.index(specs[pod["pod_id"]])} for pod in rows["pods"]]
         tables = {
             name: table_of(TABLES[name], {key: [row[key] for row in table] for key in table[0]})
             for name, table in rows.items()
@@ -341,6 +348,7 @@ def _workload_row(job: Job, ids: dict[str, int]) -> dict:
 
 
 def _pod_row(job: Job, index: int, ids: dict[str, int]) -> dict:
+    job = job.replica(index)
     return job.requests | {
         "workload_id": ids[job.name],
         "index": index,

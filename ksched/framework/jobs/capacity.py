@@ -15,11 +15,13 @@ from ksched.framework.jobs.packing import (
     GangPods,
     Packing,
     Place,
+    Turn,
     count_fitting,
     count_places,
     fullest_devices,
     largest_first,
     pack,
+    pack_in_turn,
     tightest_nodes,
 )
 from ksched.objects import PODS, Node, PodSpec, find_untolerated
@@ -455,6 +457,18 @@ class CapacityModel:
     def pack(self, shapes: list[int], least: int, free: Int64Array, limits: Int64Array | None = None) -> Packing:
         """Search for the places of any ``least`` of some pods. They are by shape, in the order of the first pods."""
         return pack(self._gang(shapes), least, free, self._shared_limits(shapes, limits))
+
+    def turn(self, shapes: list[int], free: Int64Array, limits: Int64Array | None = None) -> Turn:
+        """Describe some pods that start when so much is ``free``, for :meth:`place_second`."""
+        return Turn(self._gang(shapes), free, self._shared_limits(shapes, limits))
+
+    def place_second(self, first: Turn, second: Turn, shapes: list[int]) -> Placement | None:
+        """Search for places of the ``second`` gang, whose pods have these shapes, beside which the ``first`` fits."""
+        packed = pack_in_turn(first, second).places
+        if packed is None:
+            return None
+        places = _in_order(shapes, packed)
+        return OnDevices([node for node, _ in places], shapes, [devices for _, devices in places])
 
     def _gang(self, shapes: list[int]) -> GangPods:
         counts = Counter(shapes)

@@ -35,6 +35,8 @@ class Guesses:
         self.open: list[int] = []
         self.relied_on: list[int] = []
         self.pinned: set[int] = set()
+        self._exact: set[int] = set()
+        """Those of them whose policy has chosen each pod's place. They stay pinned in a plan that is cut."""
         self._changes = changes
         self._sound: dict[int, Change] | None = None
         """The changes that were made before anything relied on a guess."""
@@ -60,6 +62,11 @@ class Guesses:
         self.pinned.update(self.relied_on)
         self.relied_on = []
 
+    def pin_exactly(self, row: int) -> None:
+        """Note that a policy has chosen the place of each pod of a start."""
+        self._exact.add(row)
+        self.pinned.add(row)
+
     @property
     def would_cut(self) -> bool:
         """Whether :meth:`resolve` would cut off some of the changes so far."""
@@ -83,7 +90,7 @@ class Guesses:
         if self._can_cut(sound):
             is_cut = len(changes) > len(sound)
             self.is_provisional = True
-            self.pinned.clear()
+            self.pinned = self._exact & sound.keys()
             changes.clear()
             changes.update(sound)
             return is_cut

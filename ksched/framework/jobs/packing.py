@@ -41,6 +41,26 @@ class GangPods(NamedTuple):
         return room
 
 
+class Turn(NamedTuple):
+    """A gang, what is free when it starts, and how many of its pods each node may take."""
+
+    pods: GangPods
+    free: Int64Array
+    limits: Int64Array
+
+    @property
+    def size(self) -> int:
+        """The number of pods."""
+        return int(self.pods.counts.sum())
+
+    def room(self) -> Int64Array:
+        """Count the pods of each shape that fit on each node without the other shapes, int64[shapes, nodes]."""
+        pods = self.pods
+        room = np.array([pods.room(shape, self.free) for shape in range(len(pods.counts))])
+        limited: Int64Array = np.minimum(np.minimum(room, pods.counts[:, None]), self.limits).clip(0)
+        return limited
+
+
 class Packing(NamedTuple):
     """The places of a quorum by shape, or None if no arrangement was found."""
 
@@ -93,15 +113,78 @@ def fullest_devices(free: Sequence[int], milli: int, count: int) -> Devices:
 
 def pack(pods: GangPods, least: int, free: Int64Array, limits: Int64Array) -> Packing:
     """Find places for any ``least`` of some pods, with at most ``limits`` on each node. A topology sets those."""
-    room = np.array([pods.room(shape, free) for shape in range(len(pods.counts))])
-    room = np.minimum(np.minimum(room, pods.counts[:, None]), limits).clip(0)
-    placeable = np.minimum(pods.counts, room.sum(axis=1))
-    if placeable.sum() < least:
+    room = Turn(pods, free, limits).room()
+    if np.minimum(pods.counts, room.sum(axis=1)).sum() < least:
         return Packing(None, is_impossible=True)
     places = largest_first(pods, free.copy(), limits.copy())
     if sum(map(len, places)) >= least:
         return Packing(places)
+    return _search(pods, least, free, limits, room)
 
+
+def pack_in_turn(first: Turn, second: Turn) -> Packing:
+    """Find places for a gang that leaves room for a later one. Return those of the ``second``.
+
+    The capacity of the second turn is that without the first gang, and nowhere less than that of the first turn.
+    """
+    first = first._replace(pods=first.pods._replace(most=_harmless_room(first, second)))
+    places = pack(first.pods, first.size, first.free, first.limits)
+    if places.places is None:
+        return places
+    later = pack(second.pods, second.size, _without(second.free, first.pods, places.places), second.limits)
+    if later.places is not None:
+        return later
+
+    # Both are one gang in the later capacity. The earlier capacity and the limits of each are further resources.
+    resources = first.pods.requests.shape[1]
+    early_shapes = len(first.pods.counts)
+    both = GangPods(*map(np.concatenate, zip(first.pods, second.pods, strict=True)))
+    is_early = (np.arange(len(both.counts)) < early_shapes)[:, None]
+    both = both._replace(requests=np.hstack([both.requests, both.requests * is_early, is_early, ~is_early]))
+    size = first.size + second.size
+    limits = [first.limits.clip(max=size), second.limits.clip(max=size)]
+    free = np.vstack([second.free[:resources], first.free[:resources], *limits, second.free[resources:]])
+    room = np.vstack([first.room(), second.room()])
+    joint = _search(both, size, free, np.add(*limits), room, early_shapes, first.free[resources:])
+    return joint if joint.places is None else Packing(joint.places[early_shapes:])
+
+
+def _harmless_room(first: Turn, second: Turn) -> Int64Array:
+    """Return the room of the first gang, without the nodes where one pod takes places that the second cannot spare."""
+    room = first.room()
+    before = second.room()
+    spare = before.sum(axis=1) - second.pods.counts
+    for shape, request in enumerate(first.pods.requests):
+        left = second.free.copy()
+        left[: len(request)] -= request[:, None]
+        lost = before - second._replace(free=left).room()
+        room[shape, (lost > spare[:, None]).any(axis=0)] = 0
+    return room
+
+
+def _without(free: Int64Array, pods: GangPods, places: list[list[Place]]) -> Int64Array:
+    """Return what pods in these places leave of ``free``."""
+    left = free.copy()
+    resources = pods.requests.shape[1]
+    for shape, of_shape in enumerate(places):
+        for node, devices in of_shape:
+            left[:resources, node] -= pods.requests[shape]
+            for device in devices:
+                left[resources + device, node] -= pods.gpus.item(shape, 0)
+    return left
+
+
+def _search(
+    pods: GangPods,
+    least: int,
+    free: Int64Array,
+    limits: Int64Array,
+    room: Int64Array,
+    early_shapes: int = 0,
+    early_devices: Int64Array | None = None,
+) -> Packing:
+    """Try all arrangements. See :class:`Problem` for the last arguments."""
+    placeable = np.minimum(pods.counts, room.sum(axis=1))
     # Among so many nodes with room for a pod, the other pods leave one untouched.
     room[(room > 0).cumsum(axis=1) > least] = 0
     nodes = room.any(axis=0).nonzero()[0]
@@ -115,8 +198,9 @@ def pack(pods: GangPods, least: int, free: Int64Array, limits: Int64Array) -> Pa
     if _exceeds_a_resource(_smallest(gpus[:, :1], placeable, least), devices.reshape(1, -1)):
         return Packing(None, is_impossible=True)
 
-    arrays = amounts, gpus, pods.counts[:, None], capacities, devices, room[:, nodes]
-    found, is_impossible = _solve_cached(least, *(tuple(map(tuple, array.tolist())) for array in arrays))
+    early = devices[:0] if early_devices is None else early_devices[:, nodes].clip(0)
+    arrays = amounts, gpus, pods.counts[:, None], capacities, devices, room[:, nodes], early
+    found, is_impossible = _solve_cached(least, early_shapes, *(tuple(map(tuple, array.tolist())) for array in arrays))
     if found is None:
         return Packing(None, is_impossible)
     return Packing([[(nodes.item(node), on) for node, on in of_shape] for of_shape in found])
@@ -157,7 +241,9 @@ def _exceeds_a_resource(amounts: Int64Array, capacities: Int64Array) -> bool:
 
 
 @lru_cache(maxsize=1024)  # backfilling asks about the same future in plan after plan
-def _solve_cached(least: int, *matrices: tuple[tuple[int, ...], ...]) -> tuple[list[list[Place]] | None, bool]:
-    amounts, gpus, counts, capacities, devices, room = (np.array(matrix, dtype=np.int64) for matrix in matrices)
+def _solve_cached(
+    least: int, early_shapes: int, *matrices: tuple[tuple[int, ...], ...]
+) -> tuple[list[list[Place]] | None, bool]:
+    amounts, gpus, counts, capacities, devices, room, early = (np.array(matrix, dtype=np.int64) for matrix in matrices)
     devices = devices.reshape(-1, room.shape[1])
-    return solve(Problem(amounts, gpus, counts[:, 0], least, capacities, devices, room))
+    return solve(Problem(amounts, gpus, counts[:, 0], least, capacities, devices, room, early_shapes, early))

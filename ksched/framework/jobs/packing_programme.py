@@ -29,6 +29,8 @@ class Problem(NamedTuple):
         capacities: What is free, int64[resources, nodes].
         devices: The free thousandths, int64[devices, nodes].
         room: How many pods of a shape fit on a node without the other shapes, int64[shapes, nodes].
+        early_shapes: So many of the first shapes start before the others.
+        early_devices: What is free of ``devices`` when they do.
     """
 
     amounts: Int64Array
@@ -38,6 +40,8 @@ class Problem(NamedTuple):
     capacities: Int64Array
     devices: Int64Array
     room: Int64Array
+    early_shapes: int
+    early_devices: Int64Array
 
 
 def solve(problem: Problem) -> tuple[_Places | None, bool]:
@@ -98,6 +102,10 @@ def _constraints(
         milli, gpus = problem.gpus[shapes].T
         slots = np.ravel_multi_index((devices, nodes[owners]), problem.devices.shape)
         constraints.append((matrix(milli[owners], slots, of_devices, problem.devices.size), 0, problem.devices.ravel()))
+        if problem.early_shapes:
+            early_milli = milli[owners] * (shapes[owners] < problem.early_shapes)
+            early = matrix(early_milli, slots, of_devices, problem.devices.size)
+            constraints.append((early, 0, problem.early_devices.ravel()))
         taken = matrix(np.ones(len(owners)), owners, of_devices, len(nodes))
         constraints.append((taken - matrix(gpus, of_nodes, of_nodes, len(nodes)), 0, 0))
     return constraints

@@ -13,7 +13,7 @@ from typing import NamedTuple
 import numpy as np
 
 from ksched.framework import JobPlan
-from ksched.framework.jobs.capacity import DeviceChoices
+from ksched.framework.jobs.capacity import DeviceChoices, Placement
 from ksched.framework.jobs.columns import Row, micros
 from ksched.framework.jobs.filling import fitting_jobs, waiting_jobs
 from ksched.framework.jobs.packing import Devices
@@ -112,7 +112,7 @@ class Easy:
             has_failed = job.kind in most_work_s
             if has_failed and (lengths is None or lengths.shortest > gap_us):
                 continue
-            is_short = None if lengths is None or job.pods > 1 else lengths.by_node <= gap_us
+            is_short = None if lengths is None or lengths.shortest > gap_us else lengths.by_node <= gap_us
             # The reservation learns of a start once that has its nodes.
             if plan.changes or _start_beside(plan, row, job, reservation, is_short):
                 plan.repeat()
@@ -229,39 +229,109 @@ def _start_beside(plan: JobPlan, row: int, job: Row, reservation: Reservation, i
     shapes = places.shapes(row)
     if counts_tell and len(shapes) == 1:
         return _start_one_pod(plan, places, row, reservation, is_short)
-    if counts_tell and job.is_regular and not _may_leave_enough(room, job, reservation):
-        return False
+    if counts_tell and job.is_regular:
+        has_started = _start_equal_pods(plan, places, row, reservation)
+    else:
+        has_started = _start_around(plan, places, row, reservation, search=True)
+    if has_started or is_short is None:
+        return has_started
+    # A job is expected to end with its last pod, so it is short only if all its pods are.
+    return places.start_within(row, plan.free_with_devices().T * is_short[:, None])
 
-    # The head first takes the capacity that is of no use to this job.
+
+def _start_equal_pods(plan: JobPlan, places: Places, row: int, reservation: Reservation) -> bool:
+    """Start a gang beside a head whose pods are equal too. Counting then replaces the search, except on shared GPUs."""
+    room = plan.planner.room
+    nodes = _affordable_nodes(room, plan.planner.store.rows[row], reservation)
+    if not nodes:
+        return False
+    if plan.capacity.shares_gpus:
+        return _start_around(plan, places, row, reservation, search=True)
+    if _start_around(plan, places, row, reservation, search=False):
+        return True
+    return places.start(row, np.bincount(nodes, minlength=len(room.states)))
+
+
+def _start_around(plan: JobPlan, places: Places, row: int, reservation: Reservation, *, search: bool) -> bool:
+    """Book the head where it leaves room for a job, and let the scores place that job on the rest.
+
+    With ``search``, all places of both jobs are tried if the first booking leaves too little.
+    """
+    capacity = plan.capacity
+    head = plan.planner.store.columns.position(reservation.head)
+    shapes = places.shapes(row)
     now = plan.free_with_devices().T
-    then = room.free_in(reservation.states).T.copy()
+    then = plan.planner.room.free_in(reservation.states).T
+
+    def start_beside(booked: Placement | None) -> bool:
+        if booked is None:
+            return False
+        left = then.copy()
+        np.subtract.at(left, booked.rows, places.amounts_of(booked, left.shape[1]))
+        return places.start_within(row, np.minimum(now, left))
+
+    # The scores have the widest choice if the head first takes the capacity that is of no use to this job.
     usable = np.minimum(places.counts(shapes[0], now), len(shapes))
     useless = then.copy()
     useless[:, : len(capacity.resources)] -= usable[:, None] * capacity.requests[shapes[0]]
-    booked = places.choose(planner.store.columns.position(head), then, places.counts(reservation.shapes[0], useless))
-    assert booked is not None
-    np.subtract.at(then, booked.rows, places.amounts_of(booked, then.shape[1]))
-    free = np.minimum(now, then)
-    if is_short is not None:
-        free[is_short] = now[is_short]
-    return places.start_within(row, free)
+    if start_beside(places.choose(head, then, places.counts(reservation.shapes[0], useless))):
+        return True
+    return search and start_beside(places.choose_beside(head, then, row, now))
 
 
-def _may_leave_enough(room: Room, job: Row, reservation: Reservation) -> bool:
-    """Return whether a gang fits if each node by itself could use up all that the head can spare."""
+def _affordable_nodes(room: Room, job: Row, reservation: Reservation) -> list[int]:
+    """Return a node for each of some equal pods, at no more of the head's places than that can spare; or none.
+
+    Places that are lost on a shared GPU are not counted.
+    """
     assert job.kind is not None
     spare = reservation.total - len(reservation.shapes)
-    missing = job.pods
+    nodes: list[int] = []
+    costs: dict[int, list[int]] = {}
     for node, count in room.places(job.kind):
         state = reservation.states[node]
-        least = reservation.count(state) - spare
+        before = reservation.count(state)
         for pods in range(1, count + 1):
-            if reservation.count(state - pods * job.kind.step) < least:
+            lost = before - reservation.count(state - pods * job.kind.step)
+            if lost > spare:
                 break
-            missing -= 1
-            if not missing:
-                return True
-    return False
+            if lost:
+                costs.setdefault(node, []).append(lost)
+                continue
+            nodes.append(node)
+            if len(nodes) == job.pods:
+                return nodes
+    others = _within_budget(costs, job.pods - len(nodes), spare)
+    return nodes + others if others else []
+
+
+def _within_budget(costs: dict[int, list[int]], pods: int, budget: int) -> list[int]:
+    """Return a node for each pod, or none. This is a knapsack: ``costs`` has those of 1, 2, ... pods on each node."""
+    if sum(map(len, costs.values())) < pods:
+        return []
+    least = np.full(pods + 1, budget + 1)  # the cost of each number of pods, on the nodes so far
+    least[0] = 0
+    steps = []
+    for node, of_node in costs.items():
+        before = least.copy()
+        steps.append((node, before))
+        for count, cost in enumerate(of_node[:pods], start=1):
+            np.minimum(least[count:], before[:-count] + cost, out=least[count:])
+        if least[pods] <= budget:
+            break
+    else:
+        return []
+
+    # Going back, each node takes the fewest pods with which the earlier nodes can afford the rest.
+    nodes: list[int] = []
+    for node, before in reversed(steps):
+        for count, cost in enumerate([0, *costs[node]]):
+            if before[pods - count] + cost <= budget:
+                break
+        nodes += [node] * count
+        pods -= count
+        budget -= cost
+    return nodes
 
 
 def _start_one_pod(

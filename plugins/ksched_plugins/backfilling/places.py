@@ -5,6 +5,8 @@ Amounts are those of the plan's resources and, if pods share GPUs, of each devic
 
 from __future__ import annotations
 
+from itertools import product
+
 import numpy as np
 
 from ksched.framework import JobPlan
@@ -13,7 +15,7 @@ from ksched.framework.jobs.capacity import (
     Placement,
     devices_by_node,
 )
-from ksched.framework.jobs.packing import count_places, tightest_nodes
+from ksched.framework.jobs.packing import Turn, count_places, tightest_nodes
 from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray
 from ksched.units import SECOND
 
@@ -91,6 +93,30 @@ class Places:
                     return rows
         return []
 
+    def choose_beside(self, row: int, free: Int64Array, earlier: int, earlier_free: Int64Array) -> Placement | None:
+        """Find nodes and devices that leave room for an ``earlier`` job, which starts within less free capacity."""
+        shapes = self.shapes(row)
+        chosen_fit = self._plan.chosen_fit(row)
+        for first, second in product(self._turns(earlier, earlier_free), self._turns(row, free)):
+            pods = self._capacity.place_second(first, second, shapes)
+            if pods is None:
+                continue
+            limits = np.bincount(pods.rows, minlength=len(free))
+            if chosen_fit is None or len(chosen_fit(shapes, second.free, limits)) == len(shapes):
+                return pods
+        return None
+
+    def _turns(self, row: int, free: Int64Array) -> list[Turn]:
+        """Describe a job in each of its domains that may hold it."""
+        shapes = self.shapes(row)
+        amounts = np.ascontiguousarray(free.T)
+        turns = []
+        for domain in self._plan.domains(row):
+            turn = self._capacity.turn(shapes, amounts, None if domain is None else domain * len(shapes))
+            if domain is None or (turn.room().sum(axis=1) >= turn.pods.counts).all():
+                turns.append(turn)
+        return turns
+
     def amounts_of(self, pods: Placement, width: int) -> Int64Array:
         """Return what each pod holds, int64[pods, width]."""
         amounts = np.zeros((len(pods.rows), width), dtype=np.int64)
@@ -119,7 +145,20 @@ class Places:
         """Start a job on these nodes and devices."""
         limits = np.bincount(pods.rows, minlength=len(self._plan.planner.room.states))
         devices = devices_by_node(pods)
+        if len(set(pods.shapes)) > 1:
+            return self._start_unequal(row, pods, limits)
         return self.start(row, limits, devices) if devices else self._start_within_limits(row, limits)
+
+    def _start_unequal(self, row: int, pods: Placement, limits: Int64Array) -> bool:
+        """Give each pod its own place. Within the same limits, pods that swap nodes would take other capacity."""
+        plan = self._plan
+        if not self.start(row, limits, devices_by_node(pods) or None):
+            return False
+        change = plan.changes[row]
+        if change.placement.shapes == pods.shapes:  # none of its pods runs yet
+            plan.apply(row, change._replace(placement=pods), pods.devices)
+            plan.guesses.pin_exactly(row)
+        return True
 
     def _start_within_limits(self, row: int, limits: Int64Array) -> bool:
         """Leave out limits that exclude nothing, so that the job's pods are not confined."""

@@ -19,7 +19,7 @@ def feasible(schedule: Schedule) -> Iterator[str]:
             yield f"a node is overcommitted at {instant.time} s"
     for job in schedule.scenario.jobs:
         work = schedule.work_done(job, math.inf)
-        if not math.isclose(work, job.run_times[0]):
+        if not math.isclose(work, job.run_times[0], abs_tol=1e-5):  # times are whole microseconds
             yield f"{job.name} runs for {work} s instead of {job.run_times[0]} s"
 
 
@@ -64,14 +64,10 @@ def backfilled(schedule: Schedule) -> Iterator[str]:
         free_now = schedule.free_beside(instant.running)
         free_then = schedule.expected_free(instant.running, instant.time, wait)
         for job in others:
-            if schedule.estimated_left(job, instant.time) <= wait:
-                could_start = schedule.fits(job, free_now)
-            elif job.size == 1:
-                could_start = any(schedule.fits(head, free_then - place) for place in schedule.places(job, free_now))
-            else:
-                continue  # the definition does not demand a search of all placements of a gang
-            if could_start:
-                yield f"{job.name} waits at {instant.time} s although it would not delay {head.name}"
+            for amounts in schedule.placements(job, free_now):
+                ends_in_time = schedule.estimated_left(job, instant.time) / schedule.speed_of(amounts) <= wait
+                if ends_in_time or schedule.fits(head, free_then - amounts):
+                    yield f"{job.name} waits at {instant.time} s although it would not delay {head.name}"
 
 
 def reservations_kept(schedule: Schedule) -> Iterator[str]:
@@ -80,7 +76,7 @@ def reservations_kept(schedule: Schedule) -> Iterator[str]:
     if schedule.discipline.backfilling != "conservative" or scenario.has("wrong_estimates", "preempting_priorities"):
         return
     for job in scenario.jobs:
-        if scenario.has("overestimates", "priorities"):
+        if scenario.has("overestimates", "priorities", "speeds"):
             due = _first_promise(schedule, job)
         else:
             due = _first_gap(schedule, job)

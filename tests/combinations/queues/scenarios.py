@@ -52,6 +52,8 @@ CHOICES = (
     ("overestimates", "wrong_estimates", None, None, None),
     ("packing", "first_fit", None),  # the default scores spread
     ("no_decisions", None),
+    ("unequal_gangs", None),
+    ("speeds", None, None),
 )
 """A scenario has one entry of each row."""
 
@@ -71,11 +73,30 @@ def draw_scenario(seed: int, features: tuple[str, ...] | None = None) -> Scenari
         Node("n2", rng.choice([6, 12]), "r0", gpus=3, memory_gib=24, labels={"disk": "ssd"}),
     ]
     scenario = Scenario(seed, features or draw_features(seed), nodes, [])
+    if scenario.has("speeds"):
+        for node in nodes:
+            node.speed = rng.choice([0.5, 1, 2])
     bursts = [0, *rng.sample(range(10, 200, 10), 4)]
     for number, submit in enumerate(sorted([0, *rng.choices(bursts, k=17)])):
         scenario.jobs.append(_draw_job(scenario, f"j{number:02}", submit, rng))
+    if scenario.has("unequal_gangs"):
+        for job in rng.sample(scenario.jobs, 8):
+            _add_other_pod(scenario, job, rng)
     configure(scenario)
     return scenario
+
+
+def _add_other_pod(scenario: Scenario, job: Job, rng: Random) -> None:
+    """Give a job one pod that is unlike the others. The gang still fits: the others leave it the node without SSD."""
+    cpu, memory_gib = rng.choice([(1, 1), (1, 24), (2, 12), (4, 2)])
+    differences = {"cpu": cpu, "memory_gib": memory_gib, "placement": {}, "forbidden_nodes": ()}
+    if scenario.has("shared_gpus"):
+        differences["gpu_milli"] = rng.choice([0, 300, 600, 1000])
+    if scenario.has("selectors") and rng.random() < 0.5:
+        differences |= {"placement": {"nodeSelector": {"disk": "hdd"}}, "forbidden_nodes": ("n0", "n2")}
+    job.run_times.append(job.run_times[0])
+    job.gang_min = job.size
+    job.differences = {rng.randrange(job.size): differences}
 
 
 def _draw_job(scenario: Scenario, name: str, submit: int, rng: Random) -> Job:
@@ -117,6 +138,8 @@ def configure(scenario: Scenario) -> None:
         scenario.files["own.py"] = OWN_POLICY
     if scenario.has("shared_gpus"):
         scenario.enable("GpuShare")
+    if scenario.has("speeds"):
+        scenario.configure(run_time={"gangs": "lockstep"})
     if scenario.has("priorities"):
         scenario.policy["disable"] = ["DefaultPreemption"]
     if scenario.has("packing"):

@@ -25,6 +25,7 @@ class Attempt:
     end: float
     is_preempted: bool
     amounts: np.ndarray = field(repr=False)
+    speed: float = 1
 
 
 @dataclass
@@ -65,10 +66,12 @@ class Schedule:
             if key not in attempts:
                 is_preempted = pod["t_finished_us"] is None
                 attempts[key] = Attempt(job, start_us / US, pod["t_end_us"] / US, is_preempted, 0 * self._capacity)
+            replica = job.replica(pod["replica"])
             own_devices = ()
-            if self._device_count(job):
+            if self._device_count(replica):
                 own_devices = devices[pod["pod"], start_us]
-            attempts[key].amounts += self._pod_amounts(job, self._node_names.index(pod["node"]), own_devices)
+            attempts[key].amounts += self._pod_amounts(replica, self._node_names.index(pod["node"]), own_devices)
+            attempts[key].speed = self.speed_of(attempts[key].amounts)
         return list(attempts.values())
 
     def _instant(self, time: float) -> Instant:
@@ -86,7 +89,12 @@ class Schedule:
         return min(attempt.start for attempt in self.attempts if attempt.job is job)
 
     def work_done(self, job: Job, time: float) -> float:
-        return sum(max(min(attempt.end, time) - attempt.start, 0) for attempt in self.attempts if attempt.job is job)
+        own = [attempt for attempt in self.attempts if attempt.job is job]
+        return sum(max(min(attempt.end, time) - attempt.start, 0) * attempt.speed for attempt in own)
+
+    def speed_of(self, amounts: np.ndarray) -> float:
+        """Return the speed of the slowest node of a placement."""
+        return min(node.speed or 1 for node, cpu in zip(self.scenario.nodes, amounts[:, 0], strict=True) if cpu)
 
     def estimated_left(self, job: Job, time: float) -> float:
         return max(job.estimate - self.work_done(job, time), 0)
@@ -103,7 +111,7 @@ class Schedule:
     def free_beside(self, attempts: Iterable[Attempt]) -> np.ndarray:
         return self._capacity - sum(attempt.amounts for attempt in attempts)
 
-    def places(self, job: Job, free: np.ndarray) -> Iterator[np.ndarray]:
+    def _places(self, job: Job, free: np.ndarray) -> Iterator[np.ndarray]:
         """Yield the amounts of one pod for each node and set of devices that can hold it."""
         for row, node in enumerate(self.scenario.nodes):
             if node.name in job.forbidden_nodes or free[row, 0] < job.cpu:
@@ -113,21 +121,27 @@ class Schedule:
                 if (amounts <= free).all():
                     yield amounts
 
+    def placements(self, job: Job, free: np.ndarray, first: int = 0) -> Iterator[np.ndarray]:
+        """Yield the amounts of each way to place a job's pods, from the ``first`` on."""
+        if first == job.size:
+            yield 0 * free
+            return
+        for own in self._places(job.replica(first), free):
+            for others in self.placements(job, free - own, first + 1):
+                yield own + others
+
     def fits(self, job: Job, free: np.ndarray) -> bool:
-        # The pods are equal, so no place for one is better than another for the rest.
-        for _ in range(job.size):
-            amounts = next(self.places(job, free), None)
-            if amounts is None:
-                return False
-            free = free - amounts
-        return True
+        return next(self.placements(job, free), None) is not None
+
+    def expected_end_in(self, attempt: Attempt, now: float) -> float:
+        return self.estimated_left(attempt.job, now) / attempt.speed
 
     def expected_free(self, running: list[Attempt], now: float, after_s: float) -> np.ndarray:
-        return self.free_beside(attempt for attempt in running if self.estimated_left(attempt.job, now) > after_s)
+        return self.free_beside(attempt for attempt in running if self.expected_end_in(attempt, now) > after_s)
 
     def expected_wait(self, job: Job, running: list[Attempt], now: float) -> float:
         """Return how long a job has to wait for the running jobs, by their estimates."""
-        waits = sorted({0, *(self.estimated_left(attempt.job, now) for attempt in running)})
+        waits = sorted({0, *(self.expected_end_in(attempt, now) for attempt in running)})
         return next(wait for wait in waits if self.fits(job, self.expected_free(running, now, wait)))
 
     def _device_count(self, job: Job) -> int:

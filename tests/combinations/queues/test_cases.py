@@ -167,3 +167,26 @@ def test_plugins_see_the_true_remaining_time_after_an_interruption(tmp_path, int
     end = last["t_finished_us"] / US
     assert end - last["t_scheduled_us"] / US == pytest.approx(3000 - head_start)
     assert result["plugin_values"]["left_s"].to_pylist() == pytest.approx([end - 2000] * 2, abs=1)
+
+
+def gang(name, submit, run_time, cpu, pods):
+    return Job(name, submit, cpu, [run_time] * pods, memory_gib=1, estimate=run_time, gang_min=pods)
+
+
+def on(label):
+    return {"placement": {"nodeSelector": {"name": label}}}
+
+
+def test_easy_gathers_a_gang_on_the_node_where_it_takes_one_place_of_the_head(tmp_path):
+    nodes = [node("n0", 8), node("n1", 4, labels={"name": "n1"}), node("n2", 4, labels={"name": "n2"})]
+    jobs = [job("a", 0, 100, 1, **on("n1")), job("b", 0, 100, 1, **on("n2"))]
+    jobs += [gang("head", 1, 50, 4, pods=3), gang("later", 2, 500, 2, pods=2)]
+    times = starts(case("easy", nodes, jobs), tmp_path)
+    assert (times["head"], times["later"]) == ([100] * 3, [2] * 2)
+
+
+def test_easy_starts_a_gang_on_the_nodes_where_it_ends_in_time(tmp_path):
+    nodes = [node("fast", 4, speed=2), node("slow", 4, speed=1, labels={"name": "slow"})]
+    jobs = [job("a", 0, 100, 2, **on("slow")), gang("head", 1, 50, 4, pods=2), gang("later", 2, 150, 2, pods=2)]
+    times = starts(case("easy", nodes, jobs), tmp_path)
+    assert (times["head"], times["later"]) == ([100] * 2, [2] * 2)

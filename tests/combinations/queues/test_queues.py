@@ -11,7 +11,9 @@ from .scenarios import CHOICES, DISCIPLINES, draw_features, draw_scenario
 
 pytestmark = pytest.mark.slow
 
-SEEDS = [*range(9), 13, 106, 362, 10748, 20962]
+SEEDS = [*range(9), 13]
+EQUAL_PODS = [106, 362, 10748, 20962]
+"""Seeds with rare situations, which unequal gangs or speeds would remove."""
 PLAN = "ksched.framework.JobPlan"
 EASY = "ksched_plugins.backfilling.easy"
 BOOKINGS = "ksched_plugins.backfilling.bookings.Bookings"
@@ -22,8 +24,28 @@ def test_a_policy_keeps_its_definition_on_both_paths(seed):
     assert check(draw_scenario(seed)) == {}
 
 
+@pytest.mark.parametrize("seed", EQUAL_PODS)
+def test_a_policy_keeps_its_definition_with_equal_pods(seed):
+    features = tuple(feature for feature in draw_features(seed) if feature not in ("unequal_gangs", "speeds"))
+    assert check(draw_scenario(seed, features)) == {}
+
+
+@pytest.mark.parametrize(
+    "features",
+    [
+        "easy gangs speeds",
+        "easy unequal_gangs selectors",
+        "easy_sjf gangs unequal_gangs shared_gpus speeds",
+        "fcfs unequal_gangs",
+    ],
+)
+def test_a_job_that_may_start_beside_gangs_does_start(features):
+    for seed in range(6):
+        assert check(draw_scenario(seed, tuple(features.split())), both_paths=False) == {}, seed
+
+
 def test_the_seeds_cover_every_feature():
-    drawn = {feature for seed in SEEDS for feature in draw_features(seed)}
+    drawn = {feature for seed in SEEDS + EQUAL_PODS for feature in draw_features(seed)}
     assert drawn == {*DISCIPLINES, *(feature for choice in CHOICES for feature in choice if feature)}
 
 
