@@ -16,6 +16,8 @@ from ksched.tables.arrays import FloatArray
 from ksched_plugins.queues.job_order import JobOrder, OrderArgs
 from ksched_plugins.queues.job_size import job_size, job_sizes
 
+_US = 1e6
+
 
 class ShortestJobFirstArgs(OrderArgs):
     """The measure of job length."""
@@ -53,13 +55,18 @@ class ShortestJobFirst(JobOrder):
             estimate = pod.estimated_run_s
         if estimate is None:
             return inf
-        left = max(estimate - ran_s, 0.0)
+        left = _rounded(max(estimate - ran_s, 0.0))
         return left * job_size(pod) if self._by_service else left
 
     def _rank_column(self, plan: JobPlan, jobs: JobTable) -> FloatArray:
-        left = jobs.left_s.copy()
+        left = np.rint(jobs.left_s * _US) / _US
         return np.multiply(left, job_sizes(plan, jobs), out=left, where=left < inf) if self._by_service else left
 
     def _rank_job(self, job: Row) -> float:
-        left_s = max(job.expected_s - job.done_s, 0)
+        left_s = _rounded(max(job.expected_s - job.done_s, 0))
         return left_s * job_size(job.template) if self._by_service and left_s < inf else left_s
+
+
+def _rounded(left_s: float) -> float:
+    """Round to microseconds, so that the rounding of a speed such as 1/3 breaks no tie."""
+    return round(left_s * _US) / _US if left_s < inf else left_s
