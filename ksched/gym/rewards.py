@@ -16,7 +16,7 @@ from ksched.experiments.study.metrics import experiment_metrics, require_values
 from ksched.framework import Decision
 from ksched.gym import levels
 from ksched.question import MEAN_JCT, MEAN_WAIT, NODES_IN_USE
-from ksched.report.analysis.judge import UPTIME_TOLERANCE, Gap, Shortfall, judge
+from ksched.report.analysis.judge import ACCEPTED, UPTIME_TOLERANCE, Gap, Shortfall, judge
 from ksched.report.analysis.limits import Limits, Tolerance
 from ksched.report.analysis.measures import Records
 from ksched.report.analysis.primary import NamedMetrics, find_name
@@ -175,7 +175,7 @@ class Waiting(Reward):
             return -float(replicas["wait_s"].sum()) / len(replicas)
 
         gap = episode.gap(shipped_metrics()[MEAN_WAIT], lambda: episode.earned > reference())
-        if episode.is_truncated and isinstance(gap, Shortfall):
+        if episode.is_truncated and isinstance(gap, Shortfall) and gap.measure != ACCEPTED:
             own, other = (work_of(tables.replay).uptime for tables in (episode.tables, episode.reference))
             gap = gap if own < other * (1 - UPTIME_TOLERANCE) else None
         return 0.0 if gap is None else _penalized(episode.earned, reference()) - episode.earned

@@ -1,4 +1,4 @@
-"""Refuse a policy that reads the usage history, the network or a signal without its option, or a run-time model."""
+"""Refuse a policy that reads the usage history, the network or a signal without its option, or needs a replay."""
 
 from __future__ import annotations
 
@@ -24,6 +24,9 @@ from ksched.tables.usage_history import showing
 _ACCESSORS = frozenset(
     {"usage_history", "usage_by_pod", "peers", "latency", "call_graph", "signal", "forecast", "model"}
 )
+_ACCESSORS_OF_JOB_POLICIES = _ACCESSORS | {"reject"}
+_ONLY_IN_REPLAYS = ("model", "replay")
+"""The kinds of missing input that no cluster has: a run-time model, and the replay that ends rejected jobs."""
 
 
 class _Refusing:
@@ -80,12 +83,13 @@ def refuse_missing_inputs(load: Callable[[], SchedulerConfiguration], where: str
             if profile.extenders:  # they are real services
                 continue
             # A plugin may have side effects, so no other is shown a pod that does not exist.
-            if not any(_may_read(plugin.cls) for plugin in profile.plugins()):
+            accessors = _ACCESSORS_OF_JOB_POLICIES if profile.points["jobs"] else _ACCESSORS
+            if not any(_may_read(plugin.cls, accessors) for plugin in profile.plugins()):
                 continue
             try:
                 _try_policy(profile)
-            except PluginError as error:  # apart from a model, a plugin may need what only the real cluster has
-                if any(read.kind == "model" for read in error.missing_inputs):
+            except PluginError as error:  # apart from these, a plugin may need what only the real cluster has
+                if any(read.kind in _ONLY_IN_REPLAYS for read in error.missing_inputs):
                     raise InputError(error.message, where=where, hint=error.hint) from None
     for missing in (history, network, signals):
         if missing is not None and missing.refusal is not None:
@@ -106,14 +110,15 @@ def _try_policy(profile: Profile) -> None:
         planner.plan(0)
 
 
-def _may_read(plugin: type) -> bool:
+def _may_read(plugin: type, accessors: frozenset[str]) -> bool:
     """Return whether a plugin's methods, or the functions and classes that their modules can name, use an accessor."""
     functions = _functions_of(plugin)
     for namespace in {id(method.__globals__): method.__globals__ for method in functions}.values():
         for value in list(resolve_lazy_imports(namespace).values()):
             functions += _functions_of(value)
     # The views themselves use the accessors.
-    return any(_uses_accessor(own.__code__) for own in functions if not str(own.__module__).startswith("ksched."))
+    own = [function for function in functions if not str(function.__module__).startswith("ksched.")]
+    return any(_uses_accessor(function.__code__, accessors) for function in own)
 
 
 def _functions_of(value: object) -> list[FunctionType]:
@@ -125,6 +130,6 @@ def _functions_of(value: object) -> list[FunctionType]:
     return [member for member in members if isinstance(member, FunctionType)]
 
 
-def _uses_accessor(code: CodeType) -> bool:
+def _uses_accessor(code: CodeType, accessors: frozenset[str]) -> bool:
     nested = (constant for constant in code.co_consts if isinstance(constant, CodeType))
-    return not _ACCESSORS.isdisjoint(code.co_names) or any(map(_uses_accessor, nested))
+    return not accessors.isdisjoint(code.co_names) or any(_uses_accessor(inner, accessors) for inner in nested)

@@ -46,6 +46,7 @@ REFUSED_PAIRS = (
     *(("schedulers", policy) for policy in ("queue_order", "fairness", "backfill", "kueue", "job_policy")),
     ("schedulers", "topology_policy"),
     ("schedulers", "consolidate"),
+    ("schedulers", "rejections"),
     ("signals", "draw_of_trace"),  # such a short trace is not resampled by whole days
     ("speed_signal", "draw_of_trace"),
     ("run_time_matrix", "catalogue"),  # no column of the matrix is for such a machine
@@ -573,6 +574,27 @@ def consolidate(s, rng):
     args = {"budget": rng.choice([20, 300]), "intervalSeconds": rng.choice([30, 70])}
     s.enable("ksched_plugins.job_policies.consolidate:Consolidate")
     s.policy.setdefault("args", {})["Consolidate"] = args
+
+
+_IMPATIENT = """
+class Impatient:
+    name = "Impatient"
+    job_stage = "admit"
+
+    def plan_jobs(self, plan, jobs, nodes):
+        due_s = jobs.submit_s + {patience_s}
+        is_chosen = (jobs.id % {one_in} == 0) & ~jobs.is_daemon
+        plan.reject(is_chosen & (due_s <= plan.now_s + 1e-6), "too slow")
+        for time_s in due_s[is_chosen]:
+            plan.wake_at(time_s)
+"""
+
+
+@feature(0.04)
+def rejections(s, rng):
+    """Reject some of the jobs that have not ended a while after their submission, whether they wait or run."""
+    s.files["impatient.py"] = _IMPATIENT.format(patience_s=rng.choice([0, 20.5, 90.5]), one_in=rng.choice([2, 3]))
+    s.enable("impatient.py:Impatient")
 
 
 @feature(0.15)

@@ -13,6 +13,7 @@ from .reference import (
     capacity,
     distributions,
     end_of,
+    ended_with_predecessor,
     expected_metrics,
     summarise,
 )
@@ -181,6 +182,10 @@ def submissions(run: Observed):
     """A job is submitted when the trace says, or when the last job that it depends on ends."""
     by_name = {job.name: job for job in run.submitted}
     for job in run.submitted:
+        if ended_with_predecessor(run, job) is not None:
+            if run.pods(job):
+                yield f"{job.name} has a pod, although a job that it depends on was rejected"
+            continue
         ends = (math.inf if run.is_rejected(by_name[name]) else end_of(run.jobs[name]) for name in job.after)
         due = (
             job.submit * US if run.is_rejected(job) else max([job.submit * US, *(end + job.think * US for end in ends)])

@@ -14,7 +14,7 @@ import pandas as pd
 from .scenario import SIGNAL_STEP_S, US, WINDOW_S, Job, Scenario
 
 INTERRUPTED = ("preempted", "evicted", "failed")
-LOST = ("killed", "failed")
+LOST = ("killed", "failed", "rejected")
 RESOURCES = {"cpu": "cpu_milli", "memory": "memory_b", "gpu": "gpu_milli"}
 SLOWDOWN_BOUND_S = 10
 
@@ -116,6 +116,31 @@ def _replica(run: Observed, job: Job, index: int) -> dict:
 
 
 def _ending(run: Observed, job: Job, pods: list[dict], submit: int) -> tuple[str, int | None]:
+    """Find the state of a replica that started, and when it ended. A policy can reject only one that has not."""
+    if (inherited := ended_with_predecessor(run, job)) is not None:
+        return "rejected", inherited
+    state, end = _own_ending(run, job, pods, submit)
+    events = run.tables.get("job_events", ())
+    rejected = next((row["t_us"] for row in events if (row["job"], row["action"]) == (job.name, "reject")), None)
+    if rejected is not None and (end is None or rejected < end):
+        return "rejected", rejected
+    return state, end
+
+
+def ended_with_predecessor(run: Observed, job: Job) -> int | None:
+    """Return when a job ends because a policy has rejected one that it depends on; None if it does not."""
+    if run.is_rejected(job):
+        return None
+    ends = []
+    for other in run.submitted:
+        if other.name in job.after:
+            submit = run.recorded[other.name]["t_submit_us"]
+            endings = [_ending(run, other, run.pods(other, index), submit) for index in range(other.size)]
+            ends += [end for state, end in endings if state == "rejected"]
+    return max(min(ends), run.recorded[job.name]["t_submit_us"]) if ends else None
+
+
+def _own_ending(run: Observed, job: Job, pods: list[dict], submit: int) -> tuple[str, int | None]:
     """Apply the restart rules to find the state of a replica that started, and when it ended."""
     if finishes := [pod["t_finished_us"] for pod in pods if pod["t_finished_us"] is not None]:
         return "completed", min(finishes)
@@ -269,6 +294,8 @@ def expected_metrics(run: Observed) -> dict[tuple[str, str], float | None]:
         ("preempted_pods", ""): sum(pod["outcome"] == "preempted" for pod in run.tables["pods"]),
         ("makespan", ""): (max(map(end_of, jobs)) - first) / US if all_done else None,
     }
+    if run.scenario.has("rejections"):
+        expected["rejected_jobs", ""] = 100 * sum(job["state"] == "rejected" for job in jobs) / len(jobs)
     for family, values in distributions(run).items():
         expected |= summarise(family, values.values())
     if "separate_periods" not in (run.scenario.replicates or {}):  # these end with their last arrival

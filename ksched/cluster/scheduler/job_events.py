@@ -47,6 +47,8 @@ class JobEvents:
         spec = pod.info.spec
         if pod.info.scheduler_name not in self._profiles or spec.scheduling_gates:
             return False
+        if self._planner.rejected_jobs and pod.job in self._planner.rejected_jobs:  # it is about to be deleted
+            return True
         if spec.resource_claims and self._awaits_claims(pod):
             self._without_claims[pod.uid] = pod
             return True

@@ -19,7 +19,7 @@ from ksched.tables.pod_store import ListedPods
 
 
 class JobEvent(NamedTuple):
-    """A decision about some ``pods`` of a job: wait, start, suspend, migrate or resize, to ``size`` pods."""
+    """A decision about some ``pods`` of a job: wait, start, suspend, migrate, resize or reject, to ``size`` pods."""
 
     job: str
     action: str

@@ -54,12 +54,7 @@ class JobStops:
             action = "migrate"
         else:
             action = "resize"
-        if job.queued:
-            self._trigger.require(PLAN)  # no event follows from pods that never had a node
-            for uid in list(job.queued):
-                self._state.held.preempt(uid)
-        self.take_back(job)
-        self._workers.delete(job)
+        self._undo_admission(job)
         pods = [job.pods[uid] for uid in job.nodes]
         if pods:  # before the evictions, because the listeners decide what work the pods keep
             self._reports.emit(job, action, size, change.policy.name, change.reason, pods)
@@ -68,6 +63,29 @@ class JobStops:
                 self._stop_in_replay(job, pod, change)
             else:
                 self._stop_in_cluster(job, pod, change, self._planner.owners)
+
+    def reject(self, job: Job, rejection: Change) -> None:
+        """Forget a job for good. The listeners of the event delete its pods, and the objects that own them."""
+        self._undo_admission(job)
+        pods = list(job.pods.values())
+        self._planner.rejected_jobs.add(job.template.job)
+        self._store.graph.end_successors(job.template.job)
+        for pod in pods:
+            self._planner.leave(job, pod, self._kernel.now)
+        job.was_interrupted = False  # no replacement will come
+        job.vacated.clear()
+        # A job that is being moved may have no pod at the moment.
+        self._reports.emit(job, "reject", 0, rejection.policy.name, rejection.reason, pods or [job.template])
+        self._trigger.require(PLAN)
+
+    def _undo_admission(self, job: Job) -> None:
+        """Leave a job with only those of its own pods that have a node or are held back."""
+        if job.queued:
+            self._trigger.require(PLAN)  # no event follows from pods that never had a node
+            for uid in list(job.queued):
+                self._state.held.preempt(uid)
+        self.take_back(job)
+        self._workers.delete(job)
 
     def _stop_in_replay(self, job: Job, pod: PodView, change: Change) -> None:
         if change.move is not None:

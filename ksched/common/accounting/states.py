@@ -10,8 +10,10 @@ FAILED: Final = "failed"
 NEVER_STARTED: Final = "never_started"
 STILL_RUNNING: Final = "still_running"
 DELETED: Final = "deleted"
-ALL: Final = (COMPLETED, KILLED, FAILED, NEVER_STARTED, STILL_RUNNING, DELETED)
-LOST: Final = (KILLED, FAILED)
+REJECTED_BY_POLICY: Final = "rejected"
+"""Ended by a job policy. A job that fits no node is ``NEVER_STARTED`` instead, with the reason ``REJECTED``."""
+ALL: Final = (COMPLETED, KILLED, FAILED, NEVER_STARTED, STILL_RUNNING, DELETED, REJECTED_BY_POLICY)
+LOST: Final = (KILLED, FAILED, REJECTED_BY_POLICY)
 
 INTERRUPTED: Final = ("preempted", "evicted", "failed")
 """Values of ``pods.outcome`` for an attempt that was stopped before its end."""

@@ -16,8 +16,8 @@ recorded:
       pod: [string, "Namespace and name."]
       workload: [string, "The workload's name."]
       cause: [string, "node_crash, unreachable_node (evicted from an unresponsive node), preemption, eviction,
-        node_pressure, node_left (the trace removed the node), gang_restart, out_of_memory, deletion, or Kubernetes' own
-        reason."]
+        node_pressure, node_left (the trace removed the node), gang_restart, out_of_memory, deletion, job_rejection (by a job
+        policy), or Kubernetes' own reason."]
       run_s: [number, "Run time lost.", s]
       cpu_s: [number, "Lost run time multiplied by the CPU request.", CPU-seconds]
       gpu_s: [number, "Lost run time multiplied by the GPU request.", GPU-seconds]

@@ -147,6 +147,7 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
             level.planner.store.start_overhead_s = self._ledger.progress.start_overhead / SECOND
             if self.options is not None:
                 level.planner.store.suspend_overhead_s = self.options.suspend / SECOND
+            level.planner.can_reject = True
             level.planner.resubmits = self._resubmits
             level.planner.store.follow(self._ledger, lambda: cluster.kernel.now)
             if cluster.processes.work is not None:
@@ -163,6 +164,9 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
             self._flush()
         if action == "wait":
             self._recorder.pods.held_back(pods, f"{plugin}: {reason}")
+            return
+        if action == "reject":
+            self._recorder.pods.held_back(pods, f"{plugin}: {reason or 'rejected'}")
             return
         record = store.by_pod[pods[0].uid]
         self._has_shrunk |= 0 < size < record.submitted

@@ -1,12 +1,14 @@
-"""Report how often job policies suspend, migrate and resize jobs."""
+"""Report how often job policies suspend, migrate, resize and reject jobs."""
 
 from __future__ import annotations
 
 import math
 
+from ksched.common.accounting import states
+from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.needs import feature_need
-from ksched.report.metrics.registry import metric
+from ksched.report.metrics.registry import Guardrail, metric
 
 _NEED = feature_need("job_policy", "a job policy", "compare a policy that has the hook `plan_jobs`")
 
@@ -29,10 +31,20 @@ def job_resizes(run: RunTables) -> float:
     return _count(run, "resize")
 
 
+@metric("rejected_jobs", title="Rejected jobs", unit="%", better="lower", is_plural=True, needs=(_NEED,))
+def rejected_jobs(run: RunTables) -> float:
+    """Share of the jobs that a job policy ended with `plan.reject`, including those that depended on them. Requires a
+    timed replay."""
+    jobs = columns_of(run, "job_records")
+    if not run.run.pending_time_meaningful or not len(jobs):
+        return math.nan
+    return 100 * float(jobs.is_in("state", [states.REJECTED_BY_POLICY]).mean())
+
+
 def _count(run: RunTables, action: str) -> float:
     events = run.in_window("job_events")
     return math.nan if events is None else float((events["action"] == action).sum())
 
 
-METRICS = (job_suspensions, job_migrations, job_resizes)
-GUARDRAILS = ()
+METRICS = (job_suspensions, job_migrations, job_resizes, rejected_jobs)
+GUARDRAILS = (Guardrail((rejected_jobs.name,)),)

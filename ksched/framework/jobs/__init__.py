@@ -2,7 +2,7 @@
 
 - ``planner.py`` calls the policies, and ``basis.py`` has the state that their plans begin from.
 - ``plan.py``: what a policy can do; ``filling.py`` walks an order, ``fitting.py`` fits one job, and ``search.py``
-  finds victims.
+  finds victims. ``rejecting.py`` ends jobs for good.
 - ``move_check.py``: which running jobs may move; ``owners.py``: whether a controller would replace their pods.
 - ``room.py``: the one answer to "does it fit", by node and device; follows the node table's log of changes.
 - ``packing.py``: the exact search for the nodes of unequal pods, where the greedy order finds none.
@@ -30,5 +30,6 @@ Only ``JobStates.move`` (``states.py``) changes a job's state.
 - running -> starting: a plan grows or moves it.
 - running -> absent: a plan stops it, or its pods are evicted or lost.
 - running -> gone: its last pod ends.
+- any -> gone: a plan rejects it.
 - absent -> waiting: its pods are replaced; it keeps its age and service.
 """

@@ -104,6 +104,10 @@ class PlanBasis:
         self.rounds: dict[Hashable, int] = {}
         self.resubmits: Callable[[PluginRecord], bool] = lambda policy: False
         """Whether a pod without a controller is submitted again after a policy has stopped it."""
+        self.can_reject = False
+        """Whether something ends the jobs that a plan rejects, as a timed replay does."""
+        self.rejected_jobs: set[str] = set()
+        """The names of those jobs. A pod of theirs that appears later joins no job."""
         self.owners: Owners | None = None
         """The controllers that replace stopped pods; None in a replay."""
         self.log_warning: Callable[[str], object] = lambda message: None

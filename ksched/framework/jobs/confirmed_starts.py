@@ -74,7 +74,7 @@ class ConfirmedStarts:
                 self._changes.pop(job, None)
             elif not job.nodes and change.policy.name in self._policies:
                 self._changes[job] = change
-        if plan.changes or self.keeps or not self._changes or not self._stays_idle(plan):
+        if plan.changes or plan.rejections or self.keeps or not self._changes or not self._stays_idle(plan):
             return False
         for job in self._dropped():
             if plan.waiting[self._store.columns.position(job.row)]:

@@ -91,6 +91,16 @@ class GraphStore:
             self.dependency_count += 1
         self.version += 1
 
+    def end_successors(self, name: str) -> None:
+        """Note that the jobs which wait for one, directly or not, have ended with it."""
+        ended = [name]
+        while ended:
+            for number in self._successors.get(ended.pop(), ()):
+                if self.held[number]:
+                    self.held[number] = False
+                    self.version += 1
+                    ended.append(self.names[number])
+
     def successors(self, name: str) -> tuple[Successor, ...]:
         """List the jobs that have had to wait for one."""
         estimates = self._successors.get(name, {})

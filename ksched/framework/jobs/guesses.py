@@ -4,7 +4,8 @@ A plan assumes the tightest nodes for each start, but the scores choose the real
 *relies* on the guess: it skips a job, preempts one, or shows the free capacity to a policy. What follows is then cut
 off, and planned again once the earlier jobs have landed. A plan that has already stopped jobs cannot be cut, since they
 could turn out to have been stopped in vain. Its earlier starts are *pinned* to their planned nodes instead.
-The same holds if a policy that keeps accounts has begun a round, which it would otherwise count twice.
+The same holds if a policy that keeps accounts has begun a round, which it would otherwise count twice, and if a
+rejection rests on the guess.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ class Guesses:
     is_provisional = False
     begins_round = False
     counts_round = False
+    _is_committed = False
 
     def __init__(self, changes: dict[int, Change]) -> None:
         self.open: list[int] = []
@@ -67,6 +69,11 @@ class Guesses:
         self._exact.add(row)
         self.pinned.add(row)
 
+    def commit(self) -> None:
+        """Note a decision that cannot be taken back. If it rests on guesses, these have to come true."""
+        self._is_committed |= self._sound is not None
+        self.pin()
+
     @property
     def would_cut(self) -> bool:
         """Whether :meth:`resolve` would cut off some of the changes so far."""
@@ -79,7 +86,7 @@ class Guesses:
         only_starts = all(changes.get(row) is change and not change.stops for row, change in sound.items())
         # A policy may remember that it has suspended a job, and not do so again.
         can_repeat = all(change.preemptor is not None or not change.stops for change in later)
-        return only_starts and can_repeat and not self.counts_round
+        return only_starts and can_repeat and not (self.counts_round or self._is_committed)
 
     def resolve(self) -> bool:
         """Cut off the changes that rest on a guess if that is possible, and return whether any were."""

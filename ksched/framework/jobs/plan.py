@@ -17,6 +17,7 @@ from ksched.framework.jobs.filling import fill_free_capacity, fill_in_turns, out
 from ksched.framework.jobs.fitting import fit_job, keep_in_place
 from ksched.framework.jobs.moves import move_jobs
 from ksched.framework.jobs.plan_state import NO_ROWS, Change, PlanState
+from ksched.framework.jobs.rejecting import reject_jobs
 from ksched.framework.jobs.search import NO_CAPACITY
 from ksched.tables import own_columns
 from ksched.tables.arrays import FloatArray, IntArray
@@ -118,6 +119,8 @@ class JobPlan(PlanState):
             PluginError: It is impossible. The message names the job and the reason.
         """
         row = int(row)
+        if row in self.rejections:
+            return
         limits = None
         if nodes is not None:
             node_rows = self._node_rows(row, nodes)
@@ -170,6 +173,17 @@ class JobPlan(PlanState):
                 self.has_spared = True
             elif self.size_of(row) or self.jobs.stalled[row]:
                 self.apply(row, Change(NOWHERE, True, self.policy, None, reason, preemptor))
+
+    def reject(self, rows: npt.ArrayLike, reason: str = "") -> None:
+        """End waiting or running jobs for good, and free their capacity. The rest of the plan skips them.
+
+        A job ends with all its replicas, and so do the jobs that depend on it. They get the state ``rejected``, and
+        count as work not done and as missed deadlines. A job that runs and is not preemptible keeps running.
+
+        Raises:
+            PluginError: A row is the pod of a DaemonSet, or the run is no timed replay, as in a real cluster.
+        """
+        reject_jobs(self, self._rows(rows), reason)
 
     def hold(self, rows: npt.ArrayLike, reason: str, sizes: npt.ArrayLike = 0) -> None:
         """Keep jobs from starting, or from growing beyond ``sizes``. They block no queue and cause no scale-up."""

@@ -72,6 +72,8 @@ class PlanState:
         self.capacity = planner.capacity
         self.has_domains = planner.has_domains
         self.changes: dict[int, Change] = {}
+        self.rejections: dict[int, Change] = {}
+        """The jobs that end for good, by row. Those that had capacity also have one of the ``changes``."""
         self.knows_nodes = planner.knows_nodes
         """Whether the starts so far have the very nodes that their pods will get, and the next one can too."""
         self.preempted: list[int] = []

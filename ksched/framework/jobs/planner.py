@@ -107,7 +107,10 @@ class JobPlanner(PlanBasis):
         had_holds = self._had_holds
         self._had_holds = plan.has_holds
         if plan.has_holds or had_holds:
-            rows = ((plan.sizes < jobs.pods) & (jobs.columns.read("reported") != plan.reasons)).nonzero()[0]
+            is_new = (plan.sizes < jobs.pods) & (jobs.columns.read("reported") != plan.reasons)
+            if plan.rejections:
+                is_new[list(plan.rejections)] = False
+            rows = is_new.nonzero()[0]
             return list(zip(rows.tolist(), plan.reasons[rows].tolist(), strict=True))
         # The other jobs waited for their turn in the last plan too.
         changes = plan.changes

@@ -68,6 +68,7 @@ class JobTable:
     elastic = _Column("Whether it has a scaling curve, which gives its speed from ``min_size`` to ``max_size``.")
     shape = _Column("A number that jobs share if their pods have equal requests and node constraints.")
     stalled = _Column("Whether admitted pods of it found no node and wait in the scheduling queue.")
+    is_daemon = _Column("Whether it is the pod of a DaemonSet, or a static pod.")
     ran_s = _Column("Its time on nodes, over all attempts.")
     service = _Column("Its attained service in GPU-seconds, or in core-seconds if it requests no GPU.")
     done_s = _Column("``ran_s`` weighted by the speeds of the sizes and nodes that it has had, less its overheads.")

@@ -101,6 +101,8 @@ STILL_COMPARED = (
     "never_started_jobs",
     "still_running_jobs",
     "deleted_jobs",
+    "rejected_jobs",
+    "deadline_misses",
 )
 """An empty cluster is balanced and has no fragments, but only trivially: compare it on these metrics alone."""
 

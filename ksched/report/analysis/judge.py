@@ -27,8 +27,11 @@ COUNTS_OF_JOBS = frozenset(
     {"completed_jobs", "finished_pods", "scheduled_pods", "unscheduled_pods", "never_started_jobs", "deadline_misses"}
 )
 """The metrics that count a refused job against the policy. A smaller volume of work bars no win in them."""
+ACCEPTED = "accepted"
+"""The measure of the jobs that no job policy rejected."""
 _EPSILON = 1e-12
 _MEASURES_OF_WORK = {
+    ACCEPTED: "jobs not rejected",
     "survivors": "jobs not lost",
     "jobs": "jobs",
     "work": "requested resource-seconds",
@@ -139,6 +142,9 @@ def less_work(own: Work, other: Work, metric: Metric | None, allowed: Tolerance)
         slack = max(tolerance * other_share, allowed.beyond(100 * other_share) / 100, _EPSILON)
         return Shortfall(measure, share, other_share) if share < other_share - slack else None
 
+    # A rejection is a choice, so neither a tolerance nor the other policy's accidents excuse it.
+    if rejection := shortfall(ACCEPTED, 1 - own.rejected, 1 - other.rejected, 0.0):
+        return rejection
     volume = shortfall(own.resource or "work", own.volume, other.volume, VOLUME_TOLERANCE)
     if volume and (metric is None or metric.name not in COUNTS_OF_JOBS):
         return volume

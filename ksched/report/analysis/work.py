@@ -33,6 +33,7 @@ class Work(NamedTuple):
         unstarted: Jobs of which a replica never started.
         never_ran: Resource-seconds for jobs that never ran in the trace, which no other measure counts.
         uptime: The resource-seconds for which services had nodes.
+        rejected: Jobs that a job policy rejected, even if they never ran in the trace. They are also ``lost``.
     """
 
     jobs: float
@@ -43,6 +44,7 @@ class Work(NamedTuple):
     unstarted: float = 0.0
     never_ran: float = 0.0
     uptime: float = 1.0
+    rejected: float = 0.0
 
 
 def work_of(replay: RunTables) -> Work:
@@ -52,7 +54,7 @@ def work_of(replay: RunTables) -> Work:
 
 def mean_work(runs: Sequence[Work]) -> Work:
     """Average the work of some replicates."""
-    shares = ("jobs", "volume", "lost", "unstarted", "never_ran", "uptime")
+    shares = ("jobs", "volume", "lost", "unstarted", "never_ran", "uptime", "rejected")
     means: dict[str, Any] = {name: fmean(getattr(run, name) for run in runs) for name in shares}
     return Work(cut_off=any(run.cut_off for run in runs), resource=runs[0].resource, **means)
 
@@ -89,6 +91,7 @@ def _delivered(replay: RunTables) -> Work:
     lost_jobs = some_replica(is_lost)
     done_jobs = some_replica(is_done) & ~some_replica(is_batch & ~is_done) & ~lost_jobs
     unstarted_jobs = some_replica(replicas.is_in("state", [states.NEVER_STARTED]))
+    rejected_jobs = np.bincount(job_numbers, replicas.is_in("state", [states.REJECTED_BY_POLICY])) > 0
     return Work(
         jobs=_share(done_jobs.sum(), len(done_jobs)),
         volume=_share(delivered[counts].sum(), size[counts].sum()),
@@ -97,6 +100,7 @@ def _delivered(replay: RunTables) -> Work:
         cut_off=bool((is_batch & replicas.is_in("state", [states.STILL_RUNNING])).any()),
         uptime=_share(uptime[counts & ~is_batch].sum(), size[counts & ~is_batch].sum()),
         never_ran=_share(delivered[~counts].sum(), size.sum()),
+        rejected=float(rejected_jobs.sum() / max(len(rejected_jobs), 1)),
     )
 
 

@@ -139,9 +139,10 @@ recorded:
       t_end_us: [time, "When its last replica ended; null: not before the run ended."]
       state: [string, "completed; killed (preempted or evicted, and not restarted); failed (rejected by its node, out of
         memory or lost with its node, and not restarted); never_started; still_running (started, and unfinished when the
-        run ended); deleted (started, then deleted by the trace, as services are)."]
+        run ended); deleted (started, then deleted by the trace, as services are); rejected (a job policy ended it or
+        a job that it depends on)."]
       reason: [string, "Why it was lost or is waiting, such as Preempted or Insufficient cpu; else null."]
-      wait_s: [number, "Total wait, over all attempts, of the replica that waited longest; null for a rejected job.", s]
+      wait_s: [number, "Total wait, over all attempts, of the replica that waited longest; null if it fits no node.", s]
       jct_s: [number, "Job completion time: submission to end; null unless it completed.", s]
       nominal_s: [number, "Its JCT without waiting, at nominal speed; null: unknown, or until deleted.", s]
       restarts: [integer, "Pods created to replace others.", pods]
@@ -167,9 +168,10 @@ recorded:
       t_end_us: [time, "When it completed, was lost or was deleted; null: not before the run ended."]
       state: [string, "completed; killed (preempted or evicted, and not restarted); failed (rejected by its node, out of
         memory or lost with its node, and not restarted); never_started; still_running (started, and unfinished when the
-        run ended); deleted (started, then deleted by the trace, as services are)."]
+        run ended); deleted (started, then deleted by the trace, as services are); rejected (a job policy ended it or
+        a job that it depends on)."]
       reason: [string, "Why it was lost or is waiting, such as Preempted or Insufficient cpu; else null."]
-      wait_s: [number, "Time without a node from submission to its end, or to the end of the run; null if it was rejected.", s]
+      wait_s: [number, "Time without a node from submission to its end, or to the end of the run; null if it fits no node.", s]
       nominal_s: [number, "Run time according to the trace; null: unknown, or until deleted.", s]
       restarts: [integer, "Pods created after the first.", pods]
       preemptions: [integer, "Pods that were preempted.", pods]

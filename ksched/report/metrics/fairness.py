@@ -303,7 +303,7 @@ def has_deadlines(run: RunTables) -> bool:
 )
 def deadline_misses(run: RunTables) -> float:
     """Share of the jobs with a deadline that ended after it or were not done by it. A deadline after the end of the run
-    does not count unless the job had ended or was lost by then."""
+    does not count unless the job had ended, was lost or was rejected by a job policy by then."""
     if not has_deadlines(run):
         return math.nan
     due = run.jobs[run.jobs["deadline"].notna()]

@@ -33,7 +33,10 @@ def _count(name: str, title: str, counted: Sequence[str], better: Better, meanin
 JOB_COUNTS = (
     _count("submitted", "Submitted jobs", states.ALL, "none", "All jobs of the run, whatever their final state."),
     _count("completed", "Completed jobs", [states.COMPLETED], "higher", "Jobs whose replicas all ran to their end."),
-    _count("lost", "Lost jobs", states.LOST, "lower", "Jobs that were killed or failed, and were not restarted."),
+    _count(
+        "lost", "Lost jobs", states.LOST, "lower",
+        "Jobs that were killed or failed and were not restarted, or that a job policy rejected.",
+    ),
     _count(
         "never_started", "Jobs that never started", [states.NEVER_STARTED], "lower",
         "Jobs of which no replica ever had a node.",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from itertools import chain
 
 from ksched.cluster.priorities import SUBMIT
 from ksched.runs.jobs.run_end import RunEnd
@@ -51,6 +52,24 @@ class HeldArrivals:
     def _after_thinking(self, arrival: Arrival) -> None:
         self._release(self._thinking.pop(id(arrival)))
         self._end.happened()
+
+    def take_successors(self, workload: int) -> list[Arrival]:
+        """Remove and return the held arrivals that depend on a workload, directly or through other held ones."""
+        if workload not in self._left:
+            return []
+        successors: dict[int, list[Arrival]] = {}
+        for arrival in chain.from_iterable(self._held.values()):
+            for awaited in arrival.after:
+                successors.setdefault(awaited, []).append(arrival)
+        taken: dict[int, Arrival] = {}
+        ended = [workload]
+        while ended:
+            for arrival in successors.pop(ended.pop(), ()):
+                taken[id(arrival)] = arrival
+                ended.append(arrival.workload_id)
+        for arrivals in self._held.values():
+            arrivals[:] = [arrival for arrival in arrivals if id(arrival) not in taken]
+        return list(taken.values())
 
     def replica_ended(self, workload: int) -> None:
         """Count a replica that has reached a final state."""

@@ -36,6 +36,8 @@ RESIZING: Final = Interruption("evicted", states.RESIZED, "eviction")
 MOVES: Final = (DESCHEDULING, SCALE_DOWN, RESIZING)
 """The evictions that ``on_eviction`` applies to."""
 GANG_RESTART: Final = Interruption("evicted", states.GANG_RESTART, "gang_restart")
+JOB_REJECTION: Final = Interruption("evicted", "JobRejected", "job_rejection")
+"""A job policy has rejected the pod's job."""
 DELETION: Final = Interruption("evicted", "Deleted", "deletion")
 """Deleted by a client other than the trace, such as a controller that created too many pods."""
 

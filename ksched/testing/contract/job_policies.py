@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
+from ksched.cluster.scheduler.job_reports import JobEvent
 from ksched.framework import load_configuration
 from ksched.framework.configure.profile import Enabled
 from ksched.framework.configure.registry import PluginClass
@@ -14,7 +16,7 @@ from ksched.framework.decide.invoke import ignoring_division_by_zero
 from ksched.objects import Pod, wellknown
 from ksched.objects.gpu import GPU_MILLI, MODEL_LABEL
 from ksched.objects.node_labels import RACK_LABEL
-from ksched.runs.builder import build_cluster
+from ksched.runs.builder import AssembledCluster, build_cluster
 from ksched.runs.cluster_options import ClusterOptions
 from ksched.tables.factories import make_pod
 from ksched.testing.contract.clusters import stored_node, with_watts
@@ -45,6 +47,8 @@ def job_decisions(
         kernel, level = cluster.kernel, cluster.scheduler.jobs
         level.reports.on_event.append(lambda event: decisions.append((kernel.now / SECOND, *event[:3])))
         level.reports.on_event.append(lambda event: on_progress())
+        level.planner.can_reject = True
+        level.reports.on_event.append(partial(_delete_if_rejected, cluster))
         on_progress()
         for number in range(_JOBS):
             for pod in _pods(number):
@@ -54,6 +58,12 @@ def job_decisions(
         with ignoring_division_by_zero:
             cluster.run((_JOBS * _INTERVAL_S + _LIFETIME_S) * SECOND)
     return decisions
+
+
+def _delete_if_rejected(cluster: AssembledCluster, event: JobEvent) -> None:
+    if event.action == "reject":
+        for pod in event.pods:
+            cluster.client.delete(Pod, pod.namespace, pod.name)
 
 
 def _pods(number: int) -> Iterator[Pod]:

@@ -52,6 +52,24 @@ def test_a_refusal_names_the_option_that_ends_it(tmp_path, expression, option, o
     refuse_missing_inputs(load, "ksched scheduler", [option])
 
 
+REJECTER = """
+class Rejecter:
+    name = "Rejecter"
+
+    def plan_jobs(self, plan, jobs, nodes):
+        plan.reject(jobs.deadline_s < plan.now_s)
+        plan.fill(plan.order)
+"""
+
+
+@pytest.mark.slow
+def test_a_policy_that_rejects_jobs_is_refused_before_it_meets_one(tmp_path):
+    (tmp_path / "rejecter.py").write_text(REJECTER)
+    load = complete(read_policy(str(tmp_path / "rejecter.py")), ANY_CLUSTER, None).load_scheduler
+    with pytest.raises(InputError, match="deletes no workload of a cluster"):
+        refuse_missing_inputs(load, "ksched scheduler")
+
+
 def test_round_trips_alone_supply_nothing_else(tmp_path):
     (tmp_path / "trips.csv").write_text("from,to,rtt_ms\na,b,10\n")
     nodes = NodeView(make_table([make_node("a"), make_node("b")]))

@@ -204,6 +204,27 @@ async def test_under_a_job_policy_only_the_job_that_causes_an_exception_waits(od
         assert_not_rebuilt(here, scheduler)
 
 
+class RejectingOdd:
+    name = "RejectingOdd"
+
+    def plan_jobs(self, plan, jobs, nodes):
+        for row in range(len(jobs)):
+            if jobs.pod(row).name == "odd":
+                plan.reject(row)
+        plan.fill(plan.order)
+
+
+@in_loop
+async def test_a_rejection_deletes_nothing_and_its_pod_says_why() -> None:
+    async with live(cpu="8") as here:
+        await here.schedule(configuration=configuration(f"{__name__}:RejectingOdd"))
+        await here.create(make_pod("odd", cpu=1))
+        await here.create(make_pod("plain", cpu=1))
+        await here.says("default/plain -> n")
+        await here.says("default/odd waits: plugin RejectingOdd calls plan.reject")
+        assert (await here.reason("odd"))[0] == "SchedulerError"
+
+
 @in_loop
 async def test_an_object_that_breaks_the_cache_is_set_aside_by_a_new_scheduler(monkeypatch: pytest.MonkeyPatch) -> None:
     pod_added = EventHandlers.pod_added

@@ -193,6 +193,12 @@ class WorkProgress:
         if uid in self._runs:
             self._freeze(self._runs[uid])
 
+    def forfeit(self, uid: str) -> None:
+        """End a pod's work now, and let it keep none, whatever its checkpoints."""
+        self.stop(uid)
+        if uid in self._runs:
+            self._runs[uid].frozen = True
+
     def lose(self, uid: str) -> int | None:
         """Settle an interrupted pod.
 

@@ -172,6 +172,8 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
         if self._is_stepped:  # an agent may pause the run within the plan
             self._report()
         plan = planner.call_policies(now)
+        if plan.rejections:
+            leave_table_loop("a job policy rejects a job")
         if planner.confirmed.follow(plan):  # the next plan makes a forgotten start for the policy
             return PLAN
         changes = plan.changes
