@@ -576,7 +576,7 @@ def consolidate(s, rng):
     s.policy.setdefault("args", {})["Consolidate"] = args
 
 
-_IMPATIENT = """
+IMPATIENT = """
 class Impatient:
     name = "Impatient"
     job_stage = "admit"
@@ -593,7 +593,7 @@ class Impatient:
 @feature(0.04)
 def rejections(s, rng):
     """Reject some of the jobs that have not ended a while after their submission, whether they wait or run."""
-    s.files["impatient.py"] = _IMPATIENT.format(patience_s=rng.choice([0, 20.5, 90.5]), one_in=rng.choice([2, 3]))
+    s.files["impatient.py"] = IMPATIENT.format(patience_s=rng.choice([0, 20.5, 90.5]), one_in=rng.choice([2, 3]))
     s.enable("impatient.py:Impatient")
 
 

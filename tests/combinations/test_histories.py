@@ -10,6 +10,7 @@ from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from tests.e2e.recordings import Recording
 
+from .features import IMPATIENT
 from .paths import differences, run
 
 pytestmark = pytest.mark.slow
@@ -93,7 +94,7 @@ def history(rng):
     return recording
 
 
-def compare(seed, folder):
+def compare(seed, folder, policies=POLICIES):
     """Return the reason for the path of a seed's run, and how its tables differ from the full model's."""
     rng = Random(seed)
     replay = {"start": rng.choice(["empty", "recorded"]), "decisions": rng.choice(["all", "none"]), "horizon": "3h"}
@@ -101,7 +102,7 @@ def compare(seed, folder):
     recording.pod("old", "n0", -1, service="old")
     experiment = {
         "name": "history",
-        "policy": rng.choice(POLICIES),
+        "policy": rng.choice(policies),
         "trace": {"path": str(recording.trace(folder, HOURS)), "replay": replay},
         "autoscaling": rng.choice(SCALERS),
     }
@@ -119,3 +120,8 @@ def test_both_paths_give_equal_tables(seeds, seed_limit, tmp_path_factory):
     results = {seed: compare(seed, tmp_path_factory.mktemp("history")) for seed in seeds}
     assert {seed: found for seed, (_, found) in results.items() if found} == {}
     assert Counter(reason for reason, _ in results.values())["direct"] >= 0.8 * len(seeds)
+
+
+def test_a_policy_may_reject_jobs_and_services_beside_daemon_sets(tmp_path):
+    (tmp_path / "impatient.py").write_text(IMPATIENT.format(patience_s=900.5, one_in=4))
+    assert compare(1, tmp_path, [{"plugins": ["impatient.py:Impatient"]}]) == ("direct", [])

@@ -129,6 +129,8 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
             where = self.setup.where((self.key,))
             raise InputError("this key applies only to a trace in mode timestamp", where=where, hint="remove it")
         self._levels: list[JobLevel] = [each.jobs for each in cluster.schedulers if each.jobs is not None]
+        for level in self._levels:  # the pods of DaemonSets cause plans even before the replay begins
+            level.planner.can_reject = True
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         assert recorder.ledger is not None
@@ -147,7 +149,6 @@ class JobPolicyFeature(Feature[JobOverheads | None]):
             level.planner.store.start_overhead_s = self._ledger.progress.start_overhead / SECOND
             if self.options is not None:
                 level.planner.store.suspend_overhead_s = self.options.suspend / SECOND
-            level.planner.can_reject = True
             level.planner.resubmits = self._resubmits
             level.planner.store.follow(self._ledger, lambda: cluster.kernel.now)
             if cluster.processes.work is not None:
