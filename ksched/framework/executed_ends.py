@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from itertools import repeat
 from math import inf
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -12,6 +12,9 @@ from ksched.tables import NodeTable, PodView
 from ksched.tables.arrays import AnyArray, FloatArray
 from ksched.tables.run_times import Executor, expected_execution
 from ksched.units import SECOND
+
+if TYPE_CHECKING:
+    from ksched.framework.queue_view import RunningPods
 
 _UNKNOWN = -1.0
 _SPARE = 256
@@ -25,7 +28,7 @@ class ExecutedEnds:
         self._ends_s: dict[str, float] = {}
         executor.follow(lambda uid: self._ends_s.pop(uid, None))
 
-    def of(self, pods: Sequence[PodView], uids: AnyArray, work_s: FloatArray, table: NodeTable, now: int) -> FloatArray:
+    def of(self, pods: RunningPods, uids: AnyArray, work_s: FloatArray, table: NodeTable, now: int) -> FloatArray:
         """Return the ends in seconds, given each pod's estimated ``work_s``; infinite where it is stalled."""
         if len(self._ends_s) > 2 * len(uids) + _SPARE:  # most have ended
             self._ends_s.clear()

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from functools import cached_property, partial
 from math import prod
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import numpy as np
 import pyarrow as pa
@@ -59,6 +59,7 @@ from ksched.traces.speeds import has_derived_speeds, has_speeds, speed_signal
 
 if TYPE_CHECKING:
     from ksched.features.run_time.model_copy import ModelCopy
+    from ksched.runs.builder import AssembledCluster
 
 
 class RunTimeFeature(Feature[RunTimeOptions]):
@@ -186,14 +187,15 @@ class RunTimeFeature(Feature[RunTimeOptions]):
 
     @contextmanager
     def shown_to_plugins(self) -> Iterator[None]:
-        with showing_run_times(self._expected), showing_model(self._copy and self._copy.shown):
+        model = None if self._copy is None else self._copy.shown
+        with showing_run_times(self._expected), showing_model(model):
             yield
 
     def record(self, cluster: Cluster, recorder: Recorder) -> None:
         self._log = RunTimeLog(self._work)
         self._records = None
         if self._copy is not None:
-            self._records = PodRecords(cluster, recorder.pods)
+            self._records = PodRecords(cast("AssembledCluster", cluster), recorder.pods)
             self._work.records = self._records.values
         self._has_usage = cluster.processes.usage is not None
 

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 import numpy as np
 import pyarrow as pa
 
-from ksched.cluster.cluster import Cluster
 from ksched.errors import InputError
 from ksched.framework.diagnostics.plugin_values import PluginValues
 from ksched.objects import Pod
 from ksched.runs.recording.pod_log import PodLog
+
+if TYPE_CHECKING:
+    from ksched.runs.builder import AssembledCluster
 
 
 class PodRecords:
@@ -19,7 +23,7 @@ class PodRecords:
         values: The calls, with the uid of each pod.
     """
 
-    def __init__(self, cluster: Cluster, log: PodLog) -> None:
+    def __init__(self, cluster: AssembledCluster, log: PodLog) -> None:
         self.values = PluginValues(lambda: 0)
         self._log = log
         self._rows: dict[str, int | None] = {}

@@ -187,7 +187,7 @@ def _search(
     placeable = np.minimum(pods.counts, room.sum(axis=1))
     # Among so many nodes with room for a pod, the other pods leave one untouched.
     room[(room > 0).cumsum(axis=1) > least] = 0
-    nodes = room.any(axis=0).nonzero()[0]
+    nodes = np.flatnonzero(room.any(axis=0))
     resources = pods.requests.shape[1]
     amounts = np.column_stack([pods.requests, np.ones_like(pods.counts)])  # a limit is one more resource
     capacities = np.vstack([free[:resources, nodes].clip(0), limits[nodes].clip(max=least)])

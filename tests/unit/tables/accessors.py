@@ -44,8 +44,8 @@ ARGUMENTS = {
 }
 """The values to try, by the name of a parameter."""
 
-NOT_COLUMNS = {"devices", "everything", "n", "reads", "structure", "forecast", "signal", "signals"}
-"""These describe the view, count the table's changes, or read the signals of a replay."""
+NOT_COLUMNS = {"devices", "everything", "n", "reads", "structure", "forecast", "signal", "signals", "model"}
+"""These describe the view, count the table's changes, or read the signals or the model of a replay."""
 
 
 def matching_terms(view):

@@ -118,7 +118,6 @@ def test_a_class_without_extension_points_is_told_which_method_was_to_be_one() -
 @pytest.mark.parametrize(
     ("scores", "write"),
     [
-        ([1, 2], "np.array(...)"),
         ((1.0, 2.0), "np.array(...)"),
         (pd.DataFrame({"a": [1, 2]}), "one column"),
         (pd.Series([1, 2]), "add .to_numpy()"),

@@ -268,7 +268,8 @@ def test_pods_share_a_full_node_by_their_requests():
         behavior = {"ksched.dev/containers": f"{{c: {{cpu: {demand}}}}}"}
         cluster.apply(make_pod(name, containers=containers, annotations=behavior))
     cluster.run(5 * SECOND)
-    assert [cluster.kubelets.usage(pod)["c"]["cpu"] for pod in cluster.pods().values()] == [1300, 2600, 100]
+    # Under cgroup v2, 1 and 2 CPUs have the weights 39 and 79, which divide the other 3,900 millicores.
+    assert [cluster.kubelets.usage(pod)["c"]["cpu"] for pod in cluster.pods().values()] == [1289, 2611, 100]
 
 
 def test_a_strict_test_cluster_runs_an_autoscaler_of_v1():
