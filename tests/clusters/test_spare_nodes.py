@@ -99,6 +99,15 @@ def test_the_model_admits_the_pods_that_the_cluster_has_admitted(tmp_path, writt
     assert planned(dump, tmp_path).value == 4
 
 
+@pytest.mark.parametrize("drain", [True, False])
+def test_a_rollout_that_only_waits_for_a_job_keeps_its_node(tmp_path, drain):
+    dump = Dump()
+    add_deployment(dump, "api", dump.pool("apps", 4)[:3], 2100, **apart("api"))
+    for name in ("first", "second"):  # together they leave no room for the surge pod, and each fits beside a replica
+        dump.pod(name, "apps-3", owner=("Job", name), containers=[container(1000)])
+    assert planned(dump, tmp_path, drain).value == 4
+
+
 def test_a_paused_deployment_keeps_its_room(tmp_path):
     dump = three_apart()
     dump.every("Deployment")[0]["spec"]["paused"] = True
@@ -262,6 +271,18 @@ def test_services_whose_only_pod_moves_are_named(tmp_path):
     plan = plan_of(dump, tmp_path, drain=True, keep=["apps-0"])
     assert plan.answers["default"].outages == ("Deployment shop/moves", "StatefulSet shop/db")
     assert "only pod moves: Deployment shop/moves, StatefulSet shop/db." in str(plan)
+
+
+def test_services_whose_pods_may_all_be_down_at_once_are_named(tmp_path):
+    dump = Dump()
+    dump.pool("apps", 3)
+    add_deployment(dump, "exposed", ["apps-1", "apps-2"])
+    add_deployment(dump, "guarded", ["apps-1", "apps-2"])
+    add_deployment(dump, "pair", ["apps-0", "apps-1"])
+    dump.budget("guarded", maxUnavailable=1)
+    plan = plan_of(dump, tmp_path, drain=True, keep=["apps-0"])
+    assert plan.answers["default"].unprotected == ("Deployment shop/exposed",)
+    assert "keeps one up: Deployment shop/exposed." in " ".join(str(plan).split())
 
 
 @pytest.mark.sample(4)

@@ -44,6 +44,11 @@ class Budgets:
                 candidates = by_label[budget.namespace, *next(iter(selector.match_labels.items()), ())]
                 self._add(budget, [pod for pod in candidates if matcher.matches(pod.labels)], placed)
 
+    def allows_together(self, pods: Sequence[PodView]) -> bool:
+        """Return whether all these pods may be evicted at once."""
+        evictions = Counter(self.charged[pod.uid] for pod in pods if pod.uid in self.charged)
+        return all(count <= self.allowed[budget] for budget, count in evictions.items())
+
     def _add(self, budget: PodDisruptionBudget, selected: Sequence[PodView], placed: set[str]) -> None:
         running = [pod for pod in selected if pod.uid in placed and pod.pod.status.phase == RUNNING]
         healthy = sum(map(is_ready, running))

@@ -13,7 +13,7 @@ import numpy as np
 from ksched.features.freed_nodes.reasons import CONTROL_PLANE, Reason
 from ksched.features.freed_nodes.replacements import replacements_of
 from ksched.features.freed_nodes.staying import StayRules
-from ksched.objects import KubeObject, Node, Pod, allocatable_amounts
+from ksched.objects import Job, KubeObject, Node, Pod, allocatable_amounts
 from ksched.objects.gpu import GPU_RESOURCES
 from ksched.objects.resources import CPU, MEMORY, PODS
 from ksched.objects.wellknown import HOSTNAME_LABEL, ZONE_LABEL
@@ -64,6 +64,12 @@ class Replica(NamedTuple):
         if self.replacement is None:
             return self
         return self._replace(pod=self.replacement, replacement=None)
+
+    @property
+    def is_of_job(self) -> bool:
+        """Whether its controller is a Job, so that it ends by itself."""
+        owner = self.pod.pod.metadata.controller
+        return owner is not None and owner.kind == Job.KIND
 
     @property
     def requests(self) -> dict[str, int]:

@@ -48,8 +48,7 @@ check_cluster() {
             is_surplus = (++running[controller] > replicas[controller] + 0)
             if (role[node] == "leaves" && !((node, pod) in planned) && --places[node, controller] < 0)
                 print "pod " pod " is new on node " node ", which leaves"
-            # The pod of a Job frees its place by itself.
-            else if (is_surplus && kind != "Job" && !allow_new && !reported[controller]++)
+            else if (is_surplus && !allow_new && !reported[controller]++)
                 print "more pods of " controller " run than the plan has room for (ALLOW_NEW_PODS=1 accepts that)"
         }' | sort)
     if [ -n "$changes" ]; then

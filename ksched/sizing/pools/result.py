@@ -50,6 +50,7 @@ class PoolAnswer(Answer):
         losses: The rollouts and Jobs that work today and not on these nodes, with what happens. They are suspended
             or released, or no further node helps them.
         outages: For a drain, the services whose only ready pod moves.
+        unprotected: For a drain, those whose several ready pods all move, and no budget keeps one of them up.
         drain_steps: For a drain, the nodes to remove in their order, each with its flags for ``kubectl drain``.
         first_moves: The groups of pods that have to move before that, one after the other, since others could take
             their places. Each has its ``pods`` by "namespace/name", and the ``owners`` to wait for.
@@ -71,6 +72,7 @@ class PoolAnswer(Answer):
     in_place_for: str | None = None
     losses: Mapping[str, str] = field(default_factory=dict)
     outages: tuple[str, ...] = ()
+    unprotected: tuple[str, ...] = ()
     assumptions: tuple[str, ...] = field(default=(), repr=False)
 
 
@@ -199,6 +201,9 @@ class PoolCapacity(Capacity):
             yield f"The drain first moves {named(first)}, whose places other pods could take."
         if answer.outages:
             yield f"These services are down while their only pod moves: {', '.join(answer.outages)}."
+        if answer.unprotected:
+            names = ", ".join(answer.unprotected)
+            yield f"These may be down, since all their pods move and no disruption budget keeps one up: {names}."
         yield from explain_reasons(answer.reasons, "--release")
         for effect in dict.fromkeys(answer.losses.values()):
             purposes = [purpose for purpose, own in answer.losses.items() if own == effect]

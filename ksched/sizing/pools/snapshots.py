@@ -23,7 +23,7 @@ from ksched.framework.configure.private_copy import PrivateCopy
 from ksched.framework.configure.profile import Profile
 from ksched.framework.diagnostics.plugin_watch import unknown_names_of, watching_plugins
 from ksched.framework.kubernetes.version import version_of_nodes
-from ksched.objects import Job, Node
+from ksched.objects import Node
 from ksched.objects.wellknown import PRICE_ANNOTATION, ZONE_LABEL
 from ksched.runs.cluster_options import FEATURE_KEYS
 from ksched.runs.input_names import trace_names
@@ -211,6 +211,7 @@ def _answer(cluster: SizedCluster, plan: PoolPlan) -> PoolAnswer:
     names = [pool.name for pool in cluster.pools]
     rows = zip(cluster.pools, sized.sizes, sized.bounds, sized.limits, strict=True)
     steps = _drain_steps(cluster, sized.nodes)
+    moving = _moving_services(cluster, steps)
     moves = first_moves(sized.waves, cluster.replicas, sized.placement)
     return PoolAnswer(
         None if plan.unplaceable else sum(sized.sizes),
@@ -223,7 +224,12 @@ def _answer(cluster: SizedCluster, plan: PoolPlan) -> PoolAnswer:
         afresh=plan.afresh,
         in_place_for=plan.in_place_for,
         losses=dict(map(_described, plan.losses)),
-        outages=_outages(cluster, steps),
+        outages=tuple(name for name, pods in moving.items() if len(pods) == 1),
+        unprotected=tuple(
+            name
+            for name, pods in moving.items()
+            if len(pods) > 1 and cluster.budgets.allows_together([replica.pod for replica in pods])
+        ),
         drain_steps=steps,
         first_moves=moves,
         assumptions=assumptions(cluster, steps, moves) if steps else (),
@@ -242,15 +248,14 @@ def _described(loss: Loss) -> tuple[str, str]:
     return f"a first replica of {template.title}", loss.effect
 
 
-def _outages(cluster: SizedCluster, leaving: Container[str]) -> tuple[str, ...]:
-    """Name the services whose only ready pod is on a node that leaves."""
-    hosts = defaultdict(list)
+def _moving_services(cluster: SizedCluster, leaving: Container[str]) -> dict[str, list[Replica]]:
+    """Return the ready pods of the services that have none on a node that stays, in the order of their names."""
+    ready = defaultdict(list)
     for replica in cluster.replicas:
-        owner = replica.pod.pod.metadata.controller
-        is_service = owner is not None and owner.kind != Job.KIND
+        is_service = replica.pod.pod.metadata.controller is not None and not replica.is_of_job
         if is_service and replica.node is not None and is_ready(replica.pod):
-            hosts[replica.workload].append(replica.node)
-    return tuple(sorted(service for service, nodes in hosts.items() if len(nodes) == 1 and nodes[0] in leaving))
+            ready[replica.workload].append(replica)
+    return {name: ready[name] for name in sorted(ready) if all(replica.node in leaving for replica in ready[name])}
 
 
 def _drain_steps(cluster: SizedCluster, kept: Sequence[Node]) -> dict[str, tuple[str, ...]]:

@@ -1,6 +1,7 @@
 """Keep the further nodes without which a Deployment could no longer roll out, or a CronJob no longer run.
 
 The same :class:`Trials` run on today's nodes and on those of a plan. Only what works today can keep a node.
+That includes what has to wait for the running Jobs, so there is a second trial without their pods.
 Where spare capacity remains depends on how pods are placed, so a plan is tried with several seeds.
 """
 
@@ -67,13 +68,14 @@ class SpareNodeSearch:
         """The one that failed last comes first."""
         self._new_trials = new_trials
         self._least = least
-        self._today = new_trials(list(cluster.present.values()), cluster.replicas, templates)
+        self._has_jobs = any(replica.is_of_job and replica.node is not None for replica in cluster.replicas)
+        self._today = self._stages(list(cluster.present.values()), cluster.replicas, templates)
         self._needs: list[WorkloadTemplate] = []
         """The workloads that have kept a node."""
         self._unmet: dict[Names, Loss] = {}
         """Why some nodes have not sufficed."""
         self._results: dict[Hashable, dict[WorkloadTemplate, TrialResult]] = {}
-        """By placement."""
+        """By placement and stage."""
 
     def run(self, sized: PoolSizes) -> SpareNodes:
         """Try all workloads, and add nodes for the first that fails, until none does."""
@@ -97,7 +99,7 @@ class SpareNodeSearch:
             else:
                 self._needs.remove(loss.template)
                 hopeless.add(loss.template)
-        self._today.close()
+        _close(self._today)
         needed = {name: loss for name, loss in reasons.items() if name in kept}
         if kept != searched:
             sized = self._search.resized(sized, kept, {name: loss.template.purpose for name, loss in needed.items()})
@@ -118,17 +120,36 @@ class SpareNodeSearch:
         nodes, replicas = self._search.placed(kept, seed)
         # Seeds often agree, apart from which of a workload's replicas gets which node.
         placement = kept, frozenset(Counter((replica.workload, replica.node) for replica in replicas).items())
-        results = self._results.setdefault(placement, {})
-        trials = self._new_trials(nodes, replicas, templates)
+        stages = self._stages(nodes, replicas, templates)
         try:
             for template in templates:
-                if template not in results:
-                    results[template] = trials.result(template)
-                after = results[template]
-                if not after.is_flawless and (effect := after.loss_since(self._today.result(template))):
+                if effect := self._effect(template, stages, placement):
                     yield Loss(template, effect)
         finally:
-            trials.close()
+            _close(stages)
+
+    def _stages(
+        self, nodes: Sequence[Node], replicas: Sequence[Replica], templates: Sequence[WorkloadTemplate]
+    ) -> list[Trials]:
+        """Return the trials of a cluster as it is, and of the same once its Jobs have ended."""
+        stages = [self._new_trials(nodes, replicas, templates)]
+        if self._has_jobs:
+            lasting = [replica for replica in replicas if not replica.is_of_job]
+            stages.append(self._new_trials(nodes, lasting, templates))
+        return stages
+
+    def _effect(self, template: WorkloadTemplate, stages: list[Trials], placement: Hashable) -> str | None:
+        """Say what a workload loses, at the first stage at which it loses something."""
+        for number, trials in enumerate(stages):
+            results = self._results.setdefault((placement, number), {})
+            if template not in results:
+                results[template] = trials.result(template)
+            after = results[template]
+            if after.is_flawless:
+                return None
+            if effect := after.loss_since(self._today[number].result(template)):
+                return effect
+        return None
 
     def _suffices(self, kept: Names) -> bool:
         """Return whether these nodes hold all replicas, and meet the needs that are known so far, with every seed."""
@@ -240,6 +261,11 @@ class SpareNodeSearch:
         leaving = [other for other in cluster.present if other not in fewer]
         leaves_hosts = cluster.rules.reasons(leaving).keys() <= cluster.reasons.keys()
         return leaves_hosts and self._suffices(fewer)
+
+
+def _close(stages: list[Trials]) -> None:
+    for trials in stages:
+        trials.close()
 
 
 def _first_count(suffices: Callable[[int], bool], too_few: int, most: int) -> int | None:

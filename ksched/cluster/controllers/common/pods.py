@@ -143,6 +143,8 @@ def deletion_order(pods: Sequence[Pod], clock: Clock, related: Iterable[Pod] | N
     neighbours = Counter(pod.spec.node_name or "" for pod in (pods if related is None else related) if is_active(pod))
 
     def later(left: str, right: str) -> int:
+        if not (left and right):  # an unset time counts as the latest
+            return 1 if left else -1
         return _magnitude(now - clock.parse(left)) - _magnitude(now - clock.parse(right))
 
     def rank(pod: Pod) -> tuple[object, ...]:
