@@ -6,7 +6,7 @@ framework/runtime/framework.go.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -45,6 +45,8 @@ class BindingCycle:
         """The names of the built-in plugins."""
         self.planned: Mapping[str, NodeLimits] = {}
         """By uid, where a job policy's plan wants a pod."""
+        self.tentative: Container[str] = ()
+        """The uids of pods that get their planned nodes if this attempt fails, and so need no victims."""
         self.skips_by_template = not any(plugin.may_skip_by_amounts for plugin in self.records.values())
         """Whether the same plugins skip all pods of a template."""
         self._acting: Memo[tuple[str, SpecInfo], tuple[PluginRecord, ...]] = Memo()

@@ -513,6 +513,8 @@ class Framework(BindingCycle):
         status indicates a failure.
         """
         plugins = self.at["postFilter"]
+        if pod.uid in self.tentative:
+            plugins = tuple(plugin for plugin in plugins if plugin.name != "DefaultPreemption")
         if not (plugins and self.table.n):
             return self._record_post_filter(decision, PostFilterResult(Status.unschedulable()))
         nominated: str | None = None

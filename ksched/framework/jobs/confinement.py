@@ -38,7 +38,10 @@ class Confinement:
         self._planner = planner
         self._capacity = planner.capacity
         self.limits: dict[str, NodeLimits] = {}
+        self.tentative: set[str] = set()
+        """Those of these pods whose scores may be overruled by :meth:`pin_scattered`."""
         for framework in frameworks:
+            framework.tentative = self.tentative
             planned = framework.plugins.get(PlannedNodes.name)
             if planned is not None:
                 planned.limits = framework.planned = self.limits

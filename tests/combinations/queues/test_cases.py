@@ -1,7 +1,9 @@
 """Small schedules whose times follow from the definitions."""
 
+import pandas as pd
 import pytest
 
+import ksched
 from ksched.experiments import load_experiment
 from ksched.experiments.plan import make_plan
 from tests.combinations.paths import run
@@ -190,3 +192,21 @@ def test_easy_starts_a_gang_on_the_nodes_where_it_ends_in_time(tmp_path):
     jobs = [job("a", 0, 100, 2, **on("slow")), gang("head", 1, 50, 4, pods=2), gang("later", 2, 150, 2, pods=2)]
     times = starts(case("easy", nodes, jobs), tmp_path)
     assert (times["head"], times["later"]) == ([100] * 2, [2] * 2)
+
+
+@pytest.mark.parametrize("expand", ["workloads", "pods"])
+def test_an_unequal_gang_preempts_nothing_beyond_its_plan(expand):
+    """Without ``low``, the pods of ``top`` fit on n0 and n1. The scores would scatter them."""
+    tasks = {
+        ("low", 0, 2200, 0): [(1, 4, 2), (1, 6, 0), (3, 6, 0), (3, 2, 1)],
+        ("middle", 200, 1800, 1): [(3, 4, 1), (4, 4, 2)],
+        ("top", 300, 200, 2): [(4, 3, 2), (3, 2, 2), (1, 7, 1)],
+    }
+    rows = [(*job, number, *pod, len(pods)) for job, pods in tasks.items() for number, pod in enumerate(pods)]
+    jobs = pd.DataFrame(rows, columns=["job", "submit", "run", "priority", "task", "cpu", "mem_gb", "gpu", "gang_min"])
+    nodes = pd.DataFrame({"cpu": [8, 12, 12, 6], "mem_gb": [16, 16, 8, 8], "gpu": [4, 4, 0, 4]})
+    nodes["name"] = ["n0", "n1", "n2", "n3"]
+    result = ksched.evaluate(["Fifo"], jobs, nodes=nodes, replay={"expand": expand}, on_preemption="resume", jobs=1)
+    by_job = result.table("jobs").set_index("job")
+    assert by_job.loc[["middle", "top"], "jct_s"].tolist() == [1800, 200]
+    assert by_job.loc["middle", "preemptions"] == 0
