@@ -22,6 +22,7 @@ from ksched.experiments.inspection.stored import (
     job_events,
     pod_explanation,
     stored_explanation,
+    was_rejected,
 )
 from ksched.framework import Decision
 from ksched.framework.explain.explanation import Explanation
@@ -220,7 +221,8 @@ def explain_run(
     history = [f"at {t_us / 1e6:g} s {text}" for t_us, _, text in job_events(found, pods)[-_JOB_EVENTS:]]
     if history and not any(row["attempts"] for row in pods):
         note = f"{found.label}: its job was never admitted, so no node was tried (run {found.run_id})"
-        return replace(pod_explanation(found, pods[-1], fit_on), notes=(note, *others, *history))
+        outcome = "was rejected for good, with its job" if was_rejected(found, pods) else ""
+        return replace(pod_explanation(found, pods[-1], fit_on), notes=(note, *others, *history), in_run=outcome)
     answers = None
     if found.omits_decisions:
         answers = LoopAnswers(found, [(key, pods[-1]["t_scheduled_us"])], fit_on)

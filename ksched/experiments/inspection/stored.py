@@ -108,6 +108,11 @@ def job_events(run: RecordedRun, pods: Sequence[TableRow]) -> list[LifeEvent]:
     return list(map(_job_event, _job_rows(run, pods)))
 
 
+def was_rejected(run: RecordedRun, pods: Sequence[TableRow]) -> bool:
+    """Return whether a job policy has ended the job of some pods of one name."""
+    return any(row["action"] == "reject" for row in _job_rows(run, pods))
+
+
 def _job_event(row: TableRow) -> LifeEvent:
     return row["t_us"], "job policy", describe_decision(*(row[name] for name in _JOB_EVENT))
 

@@ -29,6 +29,8 @@ class StoredExplanation(Explanation):
             points = "" if decision.score is None else f" with {points_text(decision.score)} points"
             tie = f", one of {decision.tied} equally good nodes" if decision.tied > 1 else ""
             return f"{self.pod.key} goes to {decision.node}{points}{tie}"
+        if self.in_run:
+            return f"{self.pod.key} {self.in_run}"
         victims = (
             f" It preempts {', '.join(decision.victims)} on {decision.nominated_node}." if decision.victims else ""
         )

@@ -283,8 +283,10 @@ class JobPlan(PlanState):
             return NO_ROWS
         if array.dtype.kind == "b" and array.shape == (len(self.jobs),):
             return array.nonzero()[0]
-        if array.dtype.kind not in "iu" or array.ndim > 1 or array.item(array.argmin()) < 0:
+        if array.dtype.kind not in "iu" or array.ndim > 1:
             raise ValueError(
                 f"expected rows of the job table, as from np.argsort; got {array.dtype}{list(array.shape)}"
             )
+        if (lowest := array.item(array.argmin())) < 0:
+            raise ValueError(f"expected rows of the job table, which count from 0; got {lowest}")
         return array

@@ -20,6 +20,8 @@ def reject_jobs(plan: PlanState, rows: IntArray, reason: str) -> None:
         raise PluginError.for_missing("replay", "plan.reject", problem, remedy)
     if not isinstance(reason, str):
         raise ValueError(f"the reason for a rejection is one string, not {type(reason).__name__}")
+    if len(rows) and rows.max() >= len(plan.jobs):
+        raise ValueError(f"expected rows of the job table, which has {len(plan.jobs)}; got {rows.max()}")
     for replicas in _rows_by_job(plan, rows).values():
         if any(plan.jobs.record(row).is_protected for row in replicas):
             plan.has_spared = True

@@ -137,7 +137,9 @@ def test_life_and_explain_name_the_rejection(job):
     life = result.life(job)
     assert not life.notes
     assert life.table[life.table["event"] == said]["t_us"].tolist() == [30_000_000]
-    assert f"at 30 s {said}" in result.explain(job).notes
+    explanation = result.explain(job)
+    assert f"at 30 s {said}" in explanation.notes
+    assert ("was rejected for good" in explanation.answer) == (job == "waits")
 
 
 def test_a_replay_without_times_refuses_the_policy():
