@@ -114,7 +114,10 @@ def manifests():
         node = make_node(name, cpu=8, labels={"disk": disk}).to_dict()
         node["metadata"]["annotations"] = {"pue": pue}
         items.append(node)
-    return [*items, make_pod("web", cpu=1, annotations={"wants": "ssd"}).to_dict()]
+    items.append(make_pod("web", cpu=1, annotations={"wants": "ssd"}).to_dict())
+    for item in items:
+        item["metadata"].pop("uid", None)  # only an api-server sets it
+    return items
 
 
 def test_explain_and_play_read_labels_and_annotations(cli):
