@@ -16,6 +16,8 @@ import ksched
 POLICIES = {"default": {}, "best-fit": {"score": {"BestFit": 1}}}
 REPLAYS = {"kubectl": [{}, {"mode": "timestamp"}], "audit-log": [{}, {"expand": "pods"}], "recording": [{}]}
 """The replay options of each trace, beginning with its defaults."""
+BATCHED = {"controllers": {"job_sync_batch": "1s"}}
+"""In these releases, the Job controller also waited before it replaced a pod that a job policy had stopped."""
 COLUMNS = ["pod", "job", "node", "outcome", "t_create_us", "t_scheduled_us", "t_finished_us", "t_deleted_us"]
 
 
@@ -24,7 +26,7 @@ def placements(trace: Path, output: Path) -> str:
     tables = []
     for number, replay in enumerate(REPLAYS[trace.name]):
         results = output / str(number)
-        keys = {"replay": replay, "seed": 1, "defaults": "fixed"}
+        keys = {"replay": replay, "seed": 1, "defaults": "fixed", "cluster": BATCHED}
         ksched.evaluate(POLICIES, trace, output=results, jobs=1, progress=False, **keys)
         runs = ksched.open_results(results).finished
         tables += [run.table("pods")[COLUMNS].assign(replay=number, policy=run.axes["policy"]) for run in runs]
