@@ -514,7 +514,7 @@ class Framework(BindingCycle):
         """
         plugins = self.at["postFilter"]
         if pod.uid in self.tentative:
-            plugins = tuple(plugin for plugin in plugins if plugin.name != "DefaultPreemption")
+            plugins = [plugin for plugin in plugins if plugin.name != "DefaultPreemption"]
         if not (plugins and self.table.n):
             return self._record_post_filter(decision, PostFilterResult(Status.unschedulable()))
         nominated: str | None = None
