@@ -25,9 +25,9 @@ from ksched.tables.arrays import AnyArray
 
 _DIVIDING = (DefaultNormalizer, MinMaxNormalizer)
 """These divide integers as Go does."""
-_MAX_EXACT = 2**53
+MAX_EXACT = 2**53
 """Up to this magnitude, every integer is a float."""
-_MAX_SAFE = _MAX_EXACT // 8
+_MAX_SAFE = MAX_EXACT // 8
 """Up to this one, neighbouring integers still differ after a rounded multiplication."""
 
 
@@ -73,7 +73,7 @@ class ScoreScale:
         """Apply a declared normaliser, in a type that it does not truncate unless the scale does."""
         if self.is_integer or not isinstance(normalizer, _DIVIDING):
             return normalizer.apply(raw, inputs)
-        if type(normalizer) is MinMaxNormalizer and (inputs[0] < -_MAX_EXACT or inputs[1] > _MAX_EXACT):
+        if type(normalizer) is MinMaxNormalizer and (inputs[0] < -MAX_EXACT or inputs[1] > MAX_EXACT):
             raw, inputs = _near_zero(raw, *inputs)
         return normalizer.apply(raw if raw.dtype.kind == "f" else raw.astype(np.float64), inputs)
 
@@ -83,7 +83,7 @@ class ScoreScale:
 
     def keeps_apart(self, low: int, high: int) -> bool:
         """Return whether all integers in a range get different weighted points, also if stretched to 0..100."""
-        return (high - low) * (self.total_bound or MAX_NODE_SCORE) < _MAX_EXACT and -_MAX_SAFE < low < _MAX_SAFE
+        return (high - low) * (self.total_bound or MAX_NODE_SCORE) < MAX_EXACT and -_MAX_SAFE < low < _MAX_SAFE
 
     def points(self, scores: AnyArray) -> AnyArray:
         """Convert valid scores to points: int64 or float64."""

@@ -15,6 +15,7 @@ from ksched.framework.decide.masked_scores import marked, masked_points, remaske
 from ksched.framework.diagnostics.mistakes import line_of, wrong_answer
 from ksched.framework.normalizers import MAX_NODE_SCORE, BestOnlyNormalizer, DefaultNormalizer
 from ksched.framework.plugin_record import PluginRecord
+from ksched.framework.score_scale import MAX_EXACT
 from ksched.tables import NodeView
 
 Raw = npt.NDArray[Any]
@@ -54,7 +55,6 @@ class _IgnoreDivision:
 
 ignoring_division_by_zero = _IgnoreDivision()
 _ROUNDING_ERROR = 1e-9
-_MAX_EXACT_FLOAT = 2**53
 _MAX_INT64 = np.iinfo(np.int64).max
 
 
@@ -84,7 +84,7 @@ def raw_scores(plugin: PluginRecord, scores: Any, n: int, method: str = "score")
 def _exact_array(scores: list[Any]) -> Any:
     """Convert a list. It becomes objects, which are refused, where NumPy would round large integers to floats."""
     array = np.array(scores)
-    if array.dtype.kind != "f" or not (np.abs(array) >= _MAX_EXACT_FLOAT).any():
+    if array.dtype.kind != "f" or not (np.abs(array) >= MAX_EXACT).any():
         return array
     is_rounded = any(isinstance(score, Integral) and int(score) != float(score) for score in scores)
     return np.array(scores, dtype=object) if is_rounded else array

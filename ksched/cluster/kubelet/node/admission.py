@@ -29,7 +29,6 @@ _RULES: Final = {
 
 Refusal = tuple[str, str]
 """Reason and message."""
-"""Address, protocol and number of a port of the node."""
 
 
 class Needs(NamedTuple):
