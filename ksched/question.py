@@ -16,6 +16,14 @@ NODES_IN_USE: Final = "nodes_in_use_mean"
 IN_USE: Final = (NODES_IN_USE, "capacity_in_use", "cost_in_use")
 PROVISIONED: Final = ("nodes_provisioned", "capacity_provisioned", "cost_provisioned")
 """The metrics that weigh nodes by their number, their size and their price: without node groups, and with them."""
+OF_NODES_IN_USE: Final = (*IN_USE, "node_hours_in_use", "capacity_hours_in_use", "total_cost_in_use")
+OF_NODES_PROVISIONED: Final = (
+    *PROVISIONED,
+    "node_hours_provisioned",
+    "capacity_hours_provisioned",
+    "total_cost_provisioned",
+)
+"""The same means, and then their totals."""
 MEAN_WAIT: Final = "job_wait_mean"
 MEAN_JCT: Final = "job_completion_mean"
 WORKFLOW_COMPLETION: Final = "workflow_completion_mean"
@@ -60,7 +68,6 @@ TOPICS: Mapping[TopicName, Topic] = {
     for topic in (WAITS, FILL, PLACEMENT, PREFERENCES, COST, SNAPSHOT, OVERLOAD, OUTAGES, TRAFFIC, OTHER)
 }
 
-WHOLE_BILLS = {"cost_provisioned": "cost", "nodes_provisioned": "node_hours"}
 _OF_PODS = ("scheduled_pods", MEAN_WAIT, "job_wait_p99")
 _OF_TIMED_STATE = ("stranded_mean.{resource}", "imbalance_mean.{resource}")
 _OF_FINAL_STATE = ("stranded_final.{resource}", "imbalance_final.{resource}", "allocation_final.{resource}")
@@ -205,7 +212,7 @@ class Workload(NamedTuple):
         keys: The keys and axes that its experiment sets.
         clusters: The options of each run's cluster.
         has_waits: False if replays have shown that nearly no job waits under the baseline.
-        is_batch: Whether replays have shown that most jobs run after the last arrival.
+        is_batch: Whether replays have shown that most of the work is done after the last arrival.
         changes_run_times: Whether a job's run time depends on its node, or on suspensions.
         is_overfull: Whether replays have left pods without a node, because others took the space.
         has_horizon: Whether its replays end at a set time.
@@ -316,8 +323,6 @@ def choose_question(
 ) -> Question:
     """Return the question of the ``named`` metrics, or else the ``stored`` one, or else that of the workload."""
     metrics = tuple(named or stored) or usual_metrics(workload)
-    if workload.is_batch and not named and metrics[0] in WHOLE_BILLS:
-        named = metrics = (WHOLE_BILLS[metrics[0]],)
     question = Question(metrics, further=() if named else _further_metrics(workload))
     if first := known.get(question.metric):
         question = question._replace(topic=TOPICS[first.topic], replicates=first.tested_by)

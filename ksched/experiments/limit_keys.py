@@ -6,7 +6,7 @@ import math
 from contextlib import suppress
 from typing import Annotated, Any, Literal
 
-from pydantic import BeforeValidator
+from pydantic import AfterValidator, BeforeValidator
 
 
 def _number(written: Any) -> float:
@@ -35,5 +35,13 @@ def _bound(written: Any) -> Any:
     return written
 
 
-Tolerances = dict[str, Annotated[float | str | None, BeforeValidator(_tolerance)]]
+def _limited_metric(name: str) -> str:
+    if name == "work_in_period":
+        raise ValueError("this limit no longer exists, since nodes count whenever they run: delete the key")
+    return name
+
+
+Tolerances = dict[
+    Annotated[str, AfterValidator(_limited_metric)], Annotated[float | str | None, BeforeValidator(_tolerance)]
+]
 Bounds = dict[str, Annotated[float | Literal["baseline"], BeforeValidator(_bound)]]

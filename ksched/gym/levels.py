@@ -71,7 +71,7 @@ class CapacityInUse(Level):
 
 
 class Imbalance(Level):
-    """The standard deviation over the nodes of their requested share, in percent."""
+    """The standard deviation over the nodes of their requested share, in percent, times the sum of the requests."""
 
     def _value(self, nodes: NodeView) -> float:
         if self._resource == "gpu":
@@ -103,8 +103,9 @@ class UsageImbalance(Level):
 
 
 def _deviation(amounts: Int64Array, capacity: Int64Array) -> FloatArray:
-    """Compare the nodes, which are the last axis, as far as they have the resource."""
+    """Compare the nodes, which are the last axis, as far as they have the resource. Their load is the weight."""
     has_resource = capacity > 0
     if not has_resource.any():
         return np.zeros(amounts.shape[:-1])
-    return np.asarray(100 * (amounts[..., has_resource] / capacity[has_resource]).std(axis=-1))
+    loads = amounts[..., has_resource]
+    return np.asarray(100 * (loads / capacity[has_resource]).std(axis=-1) * loads.sum(axis=-1))

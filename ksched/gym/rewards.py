@@ -23,8 +23,10 @@ from ksched.report.analysis.primary import NamedMetrics, find_name
 from ksched.report.analysis.rules import Conflict
 from ksched.report.analysis.unmeasured import Overall, charge, over_all_jobs
 from ksched.report.analysis.work import work_of
-from ksched.report.data.counting import measured_alike, state_periods, time_within
-from ksched.report.data.results import SEED_AXIS, InMemoryRun, RunTables
+from ksched.report.data.counting import measured_alike, time_within
+from ksched.report.data.measured_time import measured_time, weights_by_load
+from ksched.report.data.occupancy import cluster_states, usage_states
+from ksched.report.data.results import SEED_AXIS, InMemoryRun, RunTables, once_a_run
 from ksched.report.metrics.needs import TIMED
 from ksched.report.metrics.registry import (
     Metric,
@@ -36,7 +38,7 @@ from ksched.report.metrics.registry import (
 from ksched.runs.run_spec import RunOutput, RunSpec
 from ksched.runs.simulation import Simulation, simulate
 from ksched.tables import NodeView
-from ksched.units import SECOND
+from ksched.units import SECOND, US_PER_HOUR
 
 WAITING = "waiting"
 _PENALTY = 10
@@ -255,12 +257,36 @@ class Stepwise(OfResults):
 
 class _TimeAverage(Stepwise):
     def accrued(self, level: levels.Level, step: Step, reference: Reference) -> float:
-        """Weigh the level by its share of the metric's period, which the reference has too."""
-        periods = state_periods(reference.tables)
-        period_us = sum(end - begin for begin, end in periods)
+        """Sum the level over the measured time, and divide by the reference's divisor."""
+        time = measured_time(reference.tables)
+        periods = time.periods
+        if time.is_open:  # this episode may last longer than the reference
+            periods = [(periods[0][0], np.iinfo(np.int64).max)]
         edges_ns, values = level.take()
         durations_us = time_within(periods, edges_ns[:-1] / 1000, edges_ns[1:] / 1000)
-        return -float(values @ durations_us) / max(period_us, 1)
+        return -float(values @ durations_us) / max(self._divisor(reference.tables), 1)
+
+    def _divisor(self, reference: RunTables) -> float:
+        return measured_time(reference).length_us
+
+
+class _Total(_TimeAverage):
+    def _divisor(self, reference: RunTables) -> float:
+        return US_PER_HOUR
+
+
+class _LoadAverage(_TimeAverage):
+    """A mean that is weighted by the load, which the level includes."""
+
+    def _divisor(self, reference: RunTables) -> float:
+        return _total_load(reference, self.part, self.metric.name == _USAGE_IMBALANCE)
+
+
+@once_a_run
+def _total_load(run: RunTables, resource: str, is_of_usage: bool) -> float:
+    states = usage_states(run.replay) if is_of_usage else cluster_states(run.replay)
+    loads = np.asarray(states[f"load_{resource}"])
+    return float(weights_by_load(run, states["t_us"], states["t_us"], loads).sum())
 
 
 class _TimeOfJobs(Stepwise):
@@ -280,6 +306,7 @@ class _Makespan(Stepwise):
         return -step.elapsed_s
 
 
+_USAGE_IMBALANCE = "usage_imbalance"
 _STEPWISE: dict[str, tuple[type[Stepwise], type[levels.Level] | None]] = {
     MEAN_WAIT: (_TimeOfJobs, None),
     MEAN_JCT: (_TimeOfJobs, levels.PlacedPods),
@@ -287,8 +314,11 @@ _STEPWISE: dict[str, tuple[type[Stepwise], type[levels.Level] | None]] = {
     NODES_IN_USE: (_TimeAverage, levels.NodesInUse),
     "capacity_in_use": (_TimeAverage, levels.CapacityInUse),
     "cost_in_use": (_TimeAverage, levels.CostInUse),
-    "imbalance_mean": (_TimeAverage, levels.Imbalance),
-    "usage_imbalance": (_TimeAverage, levels.UsageImbalance),
+    "node_hours_in_use": (_Total, levels.NodesInUse),
+    "capacity_hours_in_use": (_Total, levels.CapacityInUse),
+    "total_cost_in_use": (_Total, levels.CostInUse),
+    "imbalance_mean": (_LoadAverage, levels.Imbalance),
+    _USAGE_IMBALANCE: (_LoadAverage, levels.UsageImbalance),
 }
 """The metrics that can be paid at each step, and what a run has to follow for that."""
 

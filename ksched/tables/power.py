@@ -8,7 +8,7 @@ import numpy as np
 
 from ksched.common.power import EnergyOptions, NodePower, RatedPower
 from ksched.errors import InputError, KschedError
-from ksched.objects import CPU, PODS
+from ksched.objects import CPU
 from ksched.tables.arrays import FloatArray
 from ksched.tables.devices import WHOLE
 from ksched.tables.loaded_nodes import DeviceSelection, ExpectedNodes, LoadedNodes
@@ -63,7 +63,7 @@ class PowerModel:
         if self._own is not None:
             note_input("watts")
         if self._options.switch_off_empty:
-            before = np.where(nodes.requested(PODS) > 0, before, 0.0)
+            before = np.where(nodes.in_use, before, 0.0)
         # Rounding errors must not order the nodes that add the same power.
         return np.round((after - before) * (self._options.overhead or nodes.pue), 9)
 

@@ -16,7 +16,7 @@ from ksched.common.options import Options
 from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.traces.edit import TraceEdits, edit_trace
-from ksched.traces.edit.resampling import Unit, covers_draws, describe_parts
+from ksched.traces.edit.resampling import Unit, arrivals_of_work, covers_draws, describe_parts
 from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.edit.tables import pods_of_period, time_of
 from ksched.traces.generator_config import GeneratorConfig
@@ -236,7 +236,7 @@ def choose_windows(trace: Trace, options: ReplicateOptions, horizon_us: int | No
         last = min(last, int(arrivals[0]) + horizon_us)
     warm_up = warm_up_us(trace, options, horizon_us)
     if options.period_count:
-        return _equal_periods(int(arrivals[0]), last, options.period_count, warm_up or 0)
+        return _periods_of_work(trace, options, int(arrivals[0]), last, warm_up or 0)
     if options.length is None:
         return equal_job_windows(arrivals, options.windows or 0, warm_up if options.separate else warm_up or 0)
     length = _microseconds(options.length)
@@ -258,6 +258,21 @@ def choose_windows(trace: Trace, options: ReplicateOptions, horizon_us: int | No
             hint = f"jobs arrive from {span.label}{limit}"
             raise InputError(f"no job arrives in the window {window.label}", hint=hint)
     return windows
+
+
+def _periods_of_work(trace: Trace, options: ReplicateOptions, first: int, last: int, warm_up: int) -> list[Window]:
+    """Divide the arrivals of the work, so that a stray job leaves no period empty. A history keeps its own span."""
+    if observed_end(trace):
+        return _equal_periods(first, last, options.period_count, warm_up)
+    begin, end = arrivals_of_work(trace.tables())
+    periods = _equal_periods(begin, min(end, last), options.period_count, warm_up)
+    if options.separate_periods:
+        return periods
+    # Together, the periods of one replay have all of its jobs.
+    if not warm_up:
+        periods[0] = Window(first, first, periods[0].end)
+    periods[-1] = periods[-1]._replace(end=last + 1)
+    return periods
 
 
 def _equal_periods(first: int, last: int, count: int, warm_up: int) -> list[Window]:

@@ -69,7 +69,11 @@ class EnergyOptions(Options):
     gpus: dict[str, Annotated[Curve, AfterValidator(_curve)]] = Field(
         {}, description="GPU model -> watts of one device from idle to busy, for models without a published figure"
     )
-    switch_off_empty: bool = Field(False, description="nodes without pods draw no power")
+    switch_off_empty: bool = Field(
+        True,
+        description="a node draws no power while it has no pods, apart from DaemonSets'; with false, idle power counts "
+        "for the planned time, or until a `horizon`",
+    )
     overhead: float | None = Field(
         None, ge=1, description="power usage effectiveness (PUE): facility over machine power; replaces the nodes' own"
     )

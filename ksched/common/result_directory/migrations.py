@@ -52,7 +52,12 @@ def _without_removed_options(cluster: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def migrated_experiment(keys: dict[str, Any]) -> dict[str, Any]:
-    """Rename the metrics that an experiment names. Totals to a run's own end had names of their own up to 0.17."""
+    """Rename the metrics that an experiment names. Totals to a run's own end had names of their own up to 0.17.
+
+    Releases up to 0.18 also had a limit on the work in their measured period.
+    """
+    if isinstance(tolerances := keys.get("risk_limits"), dict):
+        keys = keys | {"risk_limits": {name: size for name, size in tolerances.items() if name != "work_in_period"}}
     if not isinstance(keys.get("primary"), list):
         return keys
     totals = {f"{name}_to_own_end": name for name in ("energy", "energy_price", "carbon")}

@@ -37,7 +37,7 @@ class Fact(Enum):
     AT_ONCE = "whether all jobs are submitted at once"
     WAITS = "whether jobs wait under the baseline"
     OVERFULL = "whether pods are left without a node"
-    BATCH = "whether most jobs run after the last arrival"
+    BATCH = "whether most of the work is done after the last arrival"
     STOPS = "whether the policy suspends or moves jobs"
     RUN_TIMES = "whether a policy changes how long jobs run"
     OVERLOAD = "whether packing overloads the nodes"
@@ -59,7 +59,7 @@ class Waits(NamedTuple):
     """The share of the jobs that wait, and the offered load; 0 if the arrivals have no rate.
 
     ``overload`` is the metric that shows the cluster to be overcommitted, or "". ``any_started`` is false if no
-    job found a node. ``is_batch`` says that most jobs run after the last arrival, and ``crowded_out`` is the share of
+    job found a node. ``is_batch`` says that most work follows the last arrival, and ``crowded_out`` is the share of
     the pods that never got a node because others kept the space; None if every pod finishes.
     """
 

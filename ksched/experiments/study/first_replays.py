@@ -26,8 +26,7 @@ from ksched.report.analysis.measures import PolicyRecord, measure
 from ksched.report.analysis.periods import period_waits
 from ksched.report.analysis.risks import overload_of, risks_of
 from ksched.report.answer.service_sentences import harm_text, no_loss
-from ksched.report.data.billing import batch_end_us
-from ksched.report.data.counting import planned_end_us
+from ksched.report.data.measured_time import MOSTLY_LATE, timeline_of
 from ksched.report.data.queueing import (
     backlog_share,
     crowded_out_share,
@@ -108,7 +107,7 @@ class FirstReplays:
             share,
             offered_load=0.0,
             overload=_overload_in(replays),
-            is_batch=all(planned_end_us(replay) is not None for replay in replays),
+            is_batch=self._is_batch(),
         )
         if any(map(has_lasting_pods, replays)):
             waits = waits._replace(crowded_out=max(map(crowded_out_share, replays)))
@@ -143,7 +142,7 @@ class FirstReplays:
         return _overload_in(self._of_baseline())
 
     def _is_batch(self) -> bool:
-        return all(batch_end_us(replay) is not None for replay in self._of_baseline())
+        return all(timeline_of(replay).late_share > MOSTLY_LATE for replay in self._of_baseline())
 
     def _of_baseline(self) -> list[RunTables]:
         baseline = {axis: [value] for axis, value in self._study.experiment.baseline.items()}

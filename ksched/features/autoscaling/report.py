@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 import pandas as pd
 
@@ -12,9 +13,9 @@ from ksched.common.accounting import states
 from ksched.common.nouns import count, first_of
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.data.column_arrays import columns_of
-from ksched.report.data.counting import state_periods, time_within
-from ksched.report.data.occupancy import measured_us
+from ksched.report.data.measured_time import measured_time
 from ksched.report.data.results import RunTables
+from ksched.report.data.weighed_nodes import mean_weight, provisioned
 from ksched.report.metrics.needs import NODE_GROUPS
 from ksched.report.metrics.registry import metric
 from ksched.units import US_PER_HOUR
@@ -26,35 +27,37 @@ _CHANGING_NODES = NODE_GROUPS._replace(
 )
 
 
-def _counted_nodes(run: RunTables) -> pd.DataFrame | None:
-    """Return the periods that node-hours sum. A history shows only when nodes joined."""
+def _group_nodes(run: RunTables) -> pd.DataFrame | None:
+    """List the periods of the nodes of all groups; None without node groups."""
+    periods = provisioned(run.replay)
+    if periods is None:
+        return None
+    return periods.tail(run.run.counts["node_costs"])  # the fixed nodes come first
+
+
+def _hours(run: RunTables) -> float:
+    """Return what turns a mean into a total. After a start-up, the final nodes count for as long as that took."""
+    time = measured_time(run)
+    return (run.run.t_end_us if time.is_instant else time.length_us) / US_PER_HOUR
+
+
+def _hourly_cost(run: RunTables) -> float:
+    return mean_weight(run, _group_nodes(run), "price")
+
+
+def _mean_nodes(run: RunTables) -> float:
     if run.optional("recorded_nodes") is None:
-        return run.optional("node_costs")
-    return _node_periods(run)
-
-
-def _node_periods(run: RunTables) -> pd.DataFrame:
-    begins = run.nodes["t_add_us"].fillna(0)
-    ends = run.nodes["t_remove_us"].fillna(run.run.t_end_us)
-    return pd.DataFrame({"t_from_us": begins, "t_to_us": ends}, dtype="int64").assign(node=run.nodes["node"])
-
-
-def _total(run: RunTables, *, priced: bool) -> float:
-    """Sum the paid node-hours or their cost; NaN without node groups."""
-    costs = run.optional("node_costs") if priced else _counted_nodes(run)
-    if costs is None:
-        return math.nan
-    begins, ends = costs["t_from_us"], costs["t_to_us"]
-    is_cut = run.run.is_window_of_replay or run.run.keeps_running
-    hours = (measured_us(run, begins, ends) if is_cut else ends - begins) / US_PER_HOUR
-    return float((hours * costs["price_per_hour"] if priced else hours).sum())
+        return mean_weight(run, _group_nodes(run), "nodes")
+    # A history shows only when nodes joined.
+    ends = run.nodes["t_remove_us"].fillna(run.run.t_end_us + 1)
+    return mean_weight(run, pd.DataFrame({"begin": run.nodes["t_add_us"].fillna(0), "end": ends}), "nodes")
 
 
 @metric("cost", title="Cost", unit="money", better="lower", covers="total", topic="cost", needs=(NODE_GROUPS,))
 def cost(run: RunTables) -> float:
     """Cost of the nodes of all node groups from provisioning to release, in the currency of their prices; not defined
-    without node groups."""
-    return _total(run, priced=True)
+    without node groups. Unless a time is stated, a group's minimum counts for the planned time."""
+    return _hourly_cost(run) * _hours(run)
 
 
 @metric(
@@ -69,7 +72,7 @@ def cost(run: RunTables) -> float:
 def cost_per_finished_pod(run: RunTables) -> float:
     """Cost divided by the number of completed replicas."""
     finished = int(columns_of(run, "replicas").is_in("state", [states.COMPLETED]).sum())
-    return _total(run, priced=True) / finished if finished else math.nan
+    return _hourly_cost(run) * _hours(run) / finished if finished else math.nan
 
 
 @metric(
@@ -78,7 +81,7 @@ def cost_per_finished_pod(run: RunTables) -> float:
 def node_hours(run: RunTables) -> float:
     """Billed node-hours of all node groups. For the history of a cluster whose nodes come and go: the hours of all
     nodes, from joining to leaving."""
-    return _total(run, priced=False)
+    return _mean_nodes(run) * _hours(run)
 
 
 @metric(
@@ -92,20 +95,11 @@ def node_hours(run: RunTables) -> float:
     needs=(_CHANGING_NODES,),
 )
 def nodes_mean(run: RunTables) -> float:
-    """Time-averaged number of the nodes that node-hours count, over the time of `nodes_in_use_mean`."""
-    costs = _counted_nodes(run)
-    if costs is None:
-        return math.nan
-    periods = state_periods(run)
-    duration_us = sum(end - begin for begin, end in periods)
-    if not duration_us:
-        return math.nan
-    is_kept = costs["t_to_us"] >= run.run.t_end_us
-    released = costs["t_to_us"].mask(is_kept, periods[-1][1])
-    return float(time_within(periods, costs["t_from_us"], released).sum()) / duration_us
+    """Number of the nodes that `node_hours` counts, averaged like `nodes_in_use_mean`."""
+    return _mean_nodes(run)
 
 
-METRICS = (cost, cost_per_finished_pod, node_hours, nodes_mean)
+METRICS = (cost, cost_per_finished_pod, node_hours, replace(nodes_mean, total=node_hours.name))
 GUARDRAILS = ()
 
 

@@ -14,6 +14,7 @@ from ksched.cluster.cluster import Cluster
 from ksched.cluster.kubelet.execution.series import Stays
 from ksched.cluster.priorities import OBSERVE
 from ksched.common.signals import CARBON, PRICE, signals_of
+from ksched.common.times import replay_horizon_us
 from ksched.features.energy.placements import PODS_SCHEMA, DeviceLog, Placements
 from ksched.features.energy.steps import NodeHistory, RunHistory, check_model, watts_table
 from ksched.framework.configure.model_kinds import POWER_MODEL
@@ -125,7 +126,8 @@ class EnergyFeature(RecordingFeature):
         if trace.table("signals") is not None:
             duration_us = end_ns // 1000 if self.setup.is_timed else 0
             require_span(trace, first_submission(trace) + duration_us, is_over=True)
-            tables["signals"] = replayed_signals(trace, duration_us)
+            # Idle power counts until a horizon, even if the run ends earlier.
+            tables["signals"] = replayed_signals(trace, max(duration_us, replay_horizon_us(self.setup.replay) or 0))
         return tables
 
     def _node_table(self, nodes: list[Node]) -> pa.Table:

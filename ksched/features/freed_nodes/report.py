@@ -9,7 +9,7 @@ import pandas as pd
 
 from ksched.features.freed_nodes.reasons import Reason, explain_reasons
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.data.nodes_in_use import mean_and_peak
+from ksched.report.data.nodes_in_use import mean_of
 from ksched.report.data.redundancy import concentrated_services, final_node_share
 from ksched.report.data.results import RunTables
 from ksched.report.data.weighed_nodes import described_nodes, has_prices
@@ -175,7 +175,7 @@ def _share(run: RunTables, domain: str, prefix: str = "") -> float:
 def _wholly(run: RunTables, domain: str, prefix: str = "") -> float:
     if run.run.pending_time_meaningful and not prefix:
         steps = concentrated_services(run.replay, domain)
-        return math.nan if steps is None else mean_and_peak(run, steps)[0]
+        return math.nan if steps is None else mean_of(run, steps)
     shares = _shares(run, domain, prefix)
     return math.nan if shares is None else float((shares == 1).sum())
 

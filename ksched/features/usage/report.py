@@ -16,7 +16,8 @@ from ksched.report.analysis.rules import USAGE_ADVICE
 from ksched.report.charts.curves import time_figures
 from ksched.report.charts.figure import Figure
 from ksched.report.data.column_arrays import columns_of
-from ksched.report.data.counting import Period, durations_us, state_periods
+from ksched.report.data.counting import Period, durations_us
+from ksched.report.data.measured_time import measured_time, weights_by_load
 from ksched.report.data.occupancy import exceeds_every_node, has_served_usage, measured_us, usage_states
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.data.services import measured_days, nonzero, sum_by_service
@@ -50,15 +51,16 @@ def used(run: RunTables) -> Mapping[str, float]:
     needs=(_NEED, TIMED),
 )
 def usage_imbalance(run: RunTables) -> Mapping[str, float]:
-    """Mean of the standard deviation over nodes of their used share, over the time of `nodes_in_use_mean`.
+    """Mean of the standard deviation over nodes of their used share, weighted by the served usage.
     Requires `usage` and a timed replay. Exact, unless the table `node_load` averages changes, which lowers it."""
     if not has_served_usage(run) or not run.run.pending_time_meaningful:
         return {}
     states = usage_states(run.replay)
-    weights = durations_us(state_periods(run), states["t_us"])
-    if not weights.any():
-        return {}
-    means = {part: float(np.average(states[f"imbalance_{part}"], weights=weights)) for part in _RESOURCES}
+    means = {}
+    for part in _RESOURCES:
+        weights = weights_by_load(run, states["t_us"], states["t_us"], states[f"load_{part}"].to_numpy())
+        if weights.any():
+            means[part] = float(np.average(states[f"imbalance_{part}"], weights=weights))
     # Equal integrals that were summed over different intervals must compare as equal.
     return {part: 100 * round(mean, 12) for part, mean in means.items() if part in run.resources}
 
@@ -75,7 +77,9 @@ def usage_imbalance(run: RunTables) -> Mapping[str, float]:
 def overloaded_time(run: RunTables) -> float:
     """Share of node time in which CPU demand exceeded capacity, over the time of `nodes_in_use_mean`. Requires
     `usage`."""
-    return _time_mean(run, "overloaded", state_periods(run))
+    time = measured_time(run)
+    share = _time_mean(run, "overloaded", time.periods)
+    return share * sum(end - begin for begin, end in time.periods) / time.length_us if time.is_open else share
 
 
 def _time_mean(run: RunTables, column: str, periods: list[Period]) -> float:

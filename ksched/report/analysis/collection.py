@@ -30,8 +30,8 @@ from ksched.report.analysis.measures import Records
 from ksched.report.analysis.periods import PeriodWaits, period_waits
 from ksched.report.analysis.unmeasured import Overall, over_all_jobs
 from ksched.report.data.column_arrays import Arrays, columns_of
-from ksched.report.data.counting import arrival_window
 from ksched.report.data.job_classes import JobPositions
+from ksched.report.data.measured_time import measured_time
 from ksched.report.data.measurements import kept, was_measured
 from ksched.report.data.occupancy import REQUEST
 from ksched.report.data.owners import listed_owners
@@ -79,6 +79,7 @@ class Collected:
     """(policy, workload) -> why no run of them placed any pod."""
     records: Records = field(default_factory=Records)
     unequal_periods: dict[str, None] = field(default_factory=dict)
+    has_open_time: bool = False
     """The workloads on which the time averages of two paired runs cover different periods."""
     waiting_shares: list[float] = field(default_factory=list)
     """The share of the jobs that waited, in each replay of the baseline."""
@@ -117,7 +118,7 @@ def collect(
             # The first pair measures the replay as a whole; any others are its windows.
             first, runs = next(iter(pairs.items()))
             references: dict[str, RunTables] = {}
-            covered = []
+            lengths_us = set()
             for policy in (policy for policy in grid.policies if policy in runs):
                 stored = RunTables(runs[policy])
                 for pair, cells in pairs.items():
@@ -134,7 +135,10 @@ def collect(
                 if workload in grid.periodic:
                     periods = grid.runs_of(workload, policy)
                     collected.period_waits[workload, policy] = period_waits(stored.replay, periods)
-                covered.append(kept(stored.run, "periods", partial(arrival_window, stored)))
+                is_open, length_us = kept(stored.run, "measured time", partial(_measured_length, stored))
+                lengths_us.add(length_us)
+                if is_open and (first == ALL_WINDOWS or not grid.wholes.get(workload)):
+                    collected.has_open_time = True
                 if limits is not None:
                     collected.records.add(workload, policy, first, stored, limits)
                 if stored.run.run_id in retained:
@@ -146,12 +150,17 @@ def collect(
                     collected.refusals.setdefault((policy, workload), Refusals()).add(stored)
                 else:
                     placing.add((policy, workload))
-            if any(periods != covered[0] for periods in covered):
+            if len(lengths_us) > 1:
                 collected.unequal_periods[workload] = None
             if diagnose and references and (first == ALL_WINDOWS or not grid.wholes.get(workload)):
                 _describe_workload(collected, workload, references[first])
     collected.refusals = {key: found for key, found in collected.refusals.items() if key not in placing}
     return collected
+
+
+def _measured_length(tables: RunTables) -> tuple[bool, float]:
+    time = measured_time(tables)
+    return time.is_open, 0.0 if time.is_instant or time.is_open else time.length_us
 
 
 def _retained_runs(grid: Grid) -> set[str]:

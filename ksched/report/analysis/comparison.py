@@ -173,6 +173,7 @@ class Comparison:
     _records: Records = field(default_factory=Records, repr=False, compare=False)
     _limits: Limits = field(default=NO_LIMITS, repr=False, compare=False)
     _unequal_periods: tuple[str, ...] = field(default=(), repr=False, compare=False)
+    _totals: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False)
 
     @property
     def of_whole_replays(self) -> set[str]:
@@ -429,6 +430,9 @@ def _compare(results: Results, baseline: str | Mapping[str, str] | None, named: 
     values = _per_run(known, parts, collected)
     per_replay = _of_replays(values, grid)
     question = question_of(results, named, max(collected.waiting_shares, default=1.0))
+    # Without a stated time, a mean of nodes is no count of them, so its total is shown and tested instead.
+    totals = {name: one.total for name, one in known.items() if one.total in known and collected.has_open_time}
+    question = question._replace(metrics=tuple(_as_total(text, totals) for text in question.metrics))
     family = _family(results, grid, everything, parts, per_replay, question, is_declared=bool(declared))
     estimates = _estimates(grid, known, pairs, collected)
     for variants in variant_sets(grid.cells, results.plan.get("focus", ())):
@@ -441,7 +445,7 @@ def _compare(results: Results, baseline: str | Mapping[str, str] | None, named: 
         workloads=grid.workloads,
         seeds=tuple(seed for seed in results.axes.get(SEED_AXIS, ()) if seed != "0" or not grid.wholes),
         metrics=_named_for_services(known, values, question),
-        frame=_frame(known, pairs, collected, set(family), grid.baseline, estimates, limits),
+        frame=_frame(known, pairs, collected, set(family), grid.baseline, estimates, limits, totals),
         pairs=pairs,
         per_run=values[values["seed"] != ALL_WINDOWS].reset_index(drop=True),
         overlap=pd.DataFrame(collected.overlap, columns=OVERLAP_COLUMNS),
@@ -469,7 +473,13 @@ def _compare(results: Results, baseline: str | Mapping[str, str] | None, named: 
         _records=collected.records,
         _limits=limits,
         _unequal_periods=tuple(collected.unequal_periods),
+        _totals=totals,
     )
+
+
+def _as_total(text: str, totals: Mapping[str, str]) -> str:
+    name, dot, part = text.partition(".")
+    return totals.get(name, name) + dot + part
 
 
 def _with_periods_for_job_means(known: Mapping[str, Metric], collected: Collected) -> dict[str, Metric]:
@@ -729,6 +739,7 @@ def _frame(
     baseline: str,
     estimates: Mapping[tuple[str, ...], Estimate],
     limits: Limits,
+    totals: Mapping[str, str],
 ) -> pd.DataFrame:
     families: dict[tuple[str, str], list[dict[str, Any]]] = {}
     samples = _samples(pairs)
@@ -740,6 +751,13 @@ def _frame(
     for family in families.values():
         _correct(family)
         _withdraw_unearned(family, known, collected.records, baseline, limits)
+        rows = {(row["metric"], row["part"]): row for row in family}
+        for (name, part), row in rows.items():
+            if total := rows.get((totals.get(name), part)):
+                row |= {
+                    column: total[column]
+                    for column in ("family", "p_holm", "verdict", "comparable", "why_incomparable")
+                }
     return pd.DataFrame([row for family in families.values() for row in family], columns=COLUMNS)
 
 

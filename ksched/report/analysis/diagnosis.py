@@ -17,8 +17,9 @@ from ksched.common import features
 from ksched.common.accounting.states import WAITING_FOR_DEPENDENCY
 from ksched.common.files import read_json
 from ksched.report.data.column_arrays import columns_of
-from ksched.report.data.counting import arrivals_us, planned_end_us
+from ksched.report.data.counting import arrivals_us
 from ksched.report.data.given_cluster import is_bought, largest_cluster, node_sizes
+from ksched.report.data.measured_time import runs_as_batch
 from ksched.report.data.occupancy import REQUEST
 from ksched.report.data.results import REPLICA_KEY, Results, Run, RunTables, last_attempts
 
@@ -173,7 +174,7 @@ def workload_profile(run: RunTables) -> WorkloadProfile:
             end, span = run.interval_us[1] / 1e6, run.duration_us / 1e6
             submitted = np.maximum(submitted, run.interval_us[0] / 1e6)  # a service may be running already
         nominal = replicas.floats("nominal_s")
-        arrives_at_once = planned_end_us(run) is not None
+        arrives_at_once = runs_as_batch(run)
         is_batch = arrives_at_once and not np.isnan(nominal).all()
         if span and not arrives_at_once:
             lifetime = np.fmin(replicas.seconds("t_end_us"), end) - submitted

@@ -13,7 +13,7 @@ from typing import Any, Literal, NamedTuple
 from ksched.common.accounting.names import PREFERENCES
 from ksched.report.analysis.risks import risk_metrics
 from ksched.report.data.results import Run
-from ksched.report.metrics.delay import slowdown_past_deadlines, work_in_period
+from ksched.report.metrics.delay import slowdown_past_deadlines
 from ksched.report.metrics.placement import preferences_met, untolerated_taints
 from ksched.report.metrics.registry import Covers, Metric, is_shipped
 
@@ -23,13 +23,11 @@ TRAINING_BOUNDS = "tune.limits"
 WORK = "work_done"
 """The name of the limit on less work. It covers several measures, and is no metric."""
 
-_OF_STATE: tuple[Covers, ...] = ("run", "arrivals")
-_OF_CLUSTER: tuple[Covers, ...] = (*_OF_STATE, "total")
+_OF_CLUSTER: tuple[Covers, ...] = ("run", "arrivals", "total")
 _OF_ANYTHING: tuple[Covers, ...] = (*_OF_CLUSTER, "jobs")
 _FOLLOWS = {
     "service_outage_worst": ("service_outage",),
     "kills_worst": ("memory_evictions", "oom_kills"),
-    work_in_period.name: (slowdown_past_deadlines.name,),
 }
 """Whoever allows more in one of the latter has allowed it in the former too, unless that has its own tolerance."""
 
@@ -92,8 +90,7 @@ class Limits(NamedTuple):
 
     def of_work(self) -> Limits:
         """Return the limits that decide whether two values can be compared at all."""
-        rows = tuple(row._replace(restricts=_OF_STATE) for row in self.rows if row.metric is work_in_period)
-        return Limits(rows, self.work)
+        return Limits(work=self.work)
 
 
 NO_LIMITS = Limits()
@@ -108,12 +105,8 @@ _OF_PREFERENCES = (
     _default(preferences_met, Tolerance(5), _OF_ANYTHING),
     _default(untolerated_taints, Tolerance(5), _OF_ANYTHING),
 )
-_OF_DELAY = (
-    # An idle cluster is cheap and balanced. Long jobs would hide the waits in mean JCT, but not in slowdown.
-    _default(slowdown_past_deadlines, Tolerance(5, is_relative=True), _OF_CLUSTER),
-    # Holding back a few wide jobs hardly changes mean slowdown. A total includes them whenever they run.
-    _default(work_in_period, Tolerance(5, is_relative=True), _OF_STATE),
-)
+# An idle cluster is cheap and balanced. Long jobs would hide the waits in mean JCT, but not in slowdown.
+_OF_DELAY = _default(slowdown_past_deadlines, Tolerance(5, is_relative=True), _OF_CLUSTER)
 
 
 def limit_table(keys: Mapping[str, Any], known: Mapping[str, Metric], resolve: Resolve) -> Limits:
@@ -125,7 +118,7 @@ def limit_table(keys: Mapping[str, Any], known: Mapping[str, Metric], resolve: R
     work = tolerances.pop(WORK, Tolerance(0.0))
     stated = []
     for text, tolerance in tolerances.items():
-        metric, part = (work_in_period, "") if text == work_in_period.name else resolve(text, TOLERANCES)
+        metric, part = resolve(text, TOLERANCES)
         if metric.name == slowdown_past_deadlines.name and is_shipped(metric):
             metric = slowdown_past_deadlines
         stated.append(Limit(f"{TOLERANCES}.{text}", metric, part, (tolerance,)))
@@ -154,7 +147,7 @@ def _defaults(keys: Mapping[str, Any], known: Mapping[str, Metric]) -> Iterator[
         yield Limit(f"{TOLERANCES}.{metric.name}", metric, has_allowance=True)
     if PREFERENCES not in (keys.get("studies") or ()):
         yield from _OF_PREFERENCES
-    yield from _OF_DELAY
+    yield _OF_DELAY
 
 
 def _following(default: Limit, stated: list[Limit]) -> Limit:

@@ -6,10 +6,11 @@ import numpy as np
 import pandas as pd
 
 from ksched.common.accounting.arrays import Floats
-from ksched.report.data.counting import arrival_window, time_within
+from ksched.report.data.measured_time import measured_time
 from ksched.report.data.nodes_in_use import busy_intervals, workload_stays
 from ksched.report.data.occupancy import REQUEST, node_capacity
 from ksched.report.data.results import RunTables
+from ksched.units import US_PER_HOUR
 
 NEARLY_EMPTY = 0.25
 """A node is nearly empty if less than this share of each of its resources is requested."""
@@ -18,20 +19,20 @@ LIFETIMES_S = {"up to 1 min": 60, "1 min to 1 h": 3600, "1 h to 1 day": 86_400, 
 
 
 def sparse_node_time(run: RunTables) -> pd.DataFrame:
-    """Split the mean number of nearly empty nodes in use by the size and the lifetime of their pods.
+    """Split the hours in which nodes are in use but nearly empty by the size and the lifetime of their pods.
 
     The pods on such a node share its time equally.
 
     Returns:
-        The columns ``by`` ("size" or "lifetime"), ``group`` and ``nodes``. It is empty if all jobs arrive at once.
+        The columns ``by`` ("size" or "lifetime"), ``group`` and ``hours``. It is empty if only an instant counts.
     """
-    periods = arrival_window(run)
+    time = measured_time(run)
     replay = run.replay
     busy = pd.DataFrame(busy_intervals(replay))
-    if not periods or not len(busy):
-        return pd.DataFrame(columns=["by", "group", "nodes"])
+    if time.is_instant or not len(busy):
+        return pd.DataFrame(columns=["by", "group", "hours"])
     is_sparse = _dominant_shares(replay, busy["row"].to_numpy(), {name: busy[name] for name in REQUEST}) < NEARLY_EMPTY
-    times = time_within(periods, busy["begin"].to_numpy(), busy["end"].to_numpy())
+    times = time.within(busy["begin"].to_numpy(), busy["end"].to_numpy())
     charged = np.concatenate([[0.0], np.cumsum(is_sparse * times / busy["workload_pods"].to_numpy())])
 
     # A node's intervals are adjacent and in order, and every pod begins and ends with one.
@@ -43,16 +44,16 @@ def sparse_node_time(run: RunTables) -> pd.DataFrame:
     keys = np.concatenate([busy_nodes, pod_nodes, pod_nodes]) * (ranks.max() + 1) + ranks
     busy_keys, begin_keys, end_keys = np.split(keys, [len(busy), len(busy) + len(stays)])
     node_time = charged[np.searchsorted(busy_keys, end_keys)] - charged[np.searchsorted(busy_keys, begin_keys)]
-    nodes = node_time / sum(end - begin for begin, end in periods)
+    hours = node_time / US_PER_HOUR
 
     first_rows = np.unique(names.get_indexer(pd.Index(replay.nodes["node"])), return_index=True)[1]
     sizes = _dominant_shares(replay, first_rows[pod_nodes], {name: stays[column] for name, column in REQUEST.items()})
     lifetimes_s = (stays["end"] - stays["begin"]).to_numpy() / 1e6
     rows = []
     for by, bounds, values in (("size", SIZES, sizes), ("lifetime", LIFETIMES_S, lifetimes_s)):
-        totals = np.bincount(np.searchsorted(list(bounds.values()), values), nodes, minlength=len(bounds))
+        totals = np.bincount(np.searchsorted(list(bounds.values()), values), hours, minlength=len(bounds))
         rows += [(by, group, total) for group, total in zip(bounds, totals.tolist(), strict=True)]
-    return pd.DataFrame(rows, columns=["by", "group", "nodes"])
+    return pd.DataFrame(rows, columns=["by", "group", "hours"])
 
 
 def _dominant_shares(run: RunTables, rows: np.ndarray, amounts: dict[str, pd.Series[int]]) -> Floats:

@@ -1,8 +1,8 @@
 """Check a difference against all jobs of the replay, so that no policy gains at the cost of jobs that are not measured.
 
 A metric can leave out the jobs of a warm-up or between windows. A job time also leaves out the jobs that a horizon
-cut off, and mean JCT the services. Reports, ``ksched tune``, ``ksched capacity``, the objective and the rewards all use
-this check.
+cut off, and mean JCT the services. A sum over nodes leaves out what runs after a stated end. Reports, ``ksched tune``,
+``ksched capacity``, the objective and the rewards all use this check.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ import numpy as np
 from ksched.common.accounting import states
 from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.job_classes import Floats, bounded_slowdown, fastest_seconds
+from ksched.report.data.measured_time import with_overrun
 from ksched.report.data.results import RunTables
 from ksched.report.data.windows import has_horizon, whole_replay
 from ksched.report.metrics.outcomes import TAILS
@@ -60,6 +61,7 @@ def over_all_jobs(metrics: Iterable[Metric], run: RunTables) -> dict[tuple[str, 
     all_jobs = len(columns_of(everything, "job_records"))
     has_interval = measured_jobs < all_jobs
     whole = everything.of_window(whole_replay(run.run)) if has_interval else everything
+    overrun = with_overrun(run)
     found = {}
     for metric in metrics:
         quantity, _, statistic = metric.name.rpartition("_")
@@ -77,6 +79,9 @@ def over_all_jobs(metrics: Iterable[Metric], run: RunTables) -> dict[tuple[str, 
             for part, value in values.items():
                 if not math.isnan(value):
                     found[metric.name, part] = Overall(value, share, True)
+        elif overrun is not None and metric.covers in ("arrivals", "total"):
+            for part, value in metric.defined(overrun).items():
+                found[metric.name, part] = Overall(value, 1.0, False)
     return found
 
 

@@ -11,7 +11,7 @@ import numpy as np
 from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Bools, Floats
 from ksched.report.data.column_arrays import columns_of
-from ksched.report.data.counting import timeline_of
+from ksched.report.data.measured_time import timeline_of
 from ksched.report.data.occupancy import REQUEST, exceeds_every_node, mean_capacity
 from ksched.report.data.results import RunTables, is_among, last_attempts
 

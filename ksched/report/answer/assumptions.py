@@ -12,7 +12,7 @@ import numpy as np
 
 from ksched.common import features
 from ksched.common.result_directory.layout import CELL
-from ksched.question import IN_USE, NODES_IN_USE, SNAPSHOT, TRAFFIC, autoscaling_of, goal_of, has_node_groups
+from ksched.question import OF_NODES_IN_USE, SNAPSHOT, TRAFFIC, autoscaling_of, goal_of, has_node_groups
 from ksched.report.analysis.advantages import foresight
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.diagnosis import suspensions
@@ -20,25 +20,22 @@ from ksched.report.analysis.power_model import PowerModel, power_model
 from ksched.report.analysis.recorded import MATCHING_SHARE, mismatches
 from ksched.report.answer.record import (
     Assumptions,
-    EnergyPeriod,
     Finding,
     GuessedBound,
+    IdlePower,
     MetricColumn,
     Mismatch,
     Rollout,
 )
-from ksched.report.data.billing import window_end_us
-from ksched.report.data.counting import planned_end_us
 from ksched.report.data.given_cluster import is_bought
-from ksched.report.data.power import energy_periods
+from ksched.report.data.measured_time import MOSTLY_LATE, measured_time, timeline_of
+from ksched.report.data.power import energy_options
 from ksched.report.data.results import Run, RunTables
 from ksched.report.data.weighed_nodes import described_nodes, recorded
-from ksched.report.data.windows import horizon_us
-from ksched.report.metrics.energy import SUMS_OF_POWER
+from ksched.report.metrics.energy import WITH_IDLE_POWER
+from ksched.report.metrics.placement import node_hours_in_use, nodes_in_use_mean
 from ksched.units import SECOND, US_PER_HOUR
 
-_NOTICEABLE_SHARE = 0.1
-"""Of a run, after its last arrival."""
 _REACTION_US = 60_000_000
 """An autoscaler takes a few scans to act, so a shorter wait shows no limit."""
 
@@ -56,7 +53,8 @@ def assumptions_of(
         rollout=_rollout(comparison, findings),
         cell_nodes=_cell_nodes(comparison),
         power=_power_model(comparison),
-        energy_period=energy_period(comparison, rows),
+        idle_power=idle_power(comparison, rows),
+        late_share=_late_share(comparison, column),
         deciding_input=_deciding_input(comparison, column),
         outranked=_outranked(comparison, findings),
         allows_cells=comparison.results.plan.get("traits", {}).get("allows_cells", False),
@@ -70,7 +68,7 @@ def assumptions_of(
     topic = comparison.question.topic
     if topic is SNAPSHOT or (topic is TRAFFIC and not comparison.timed):
         assumptions = _about_snapshot(comparison, assumptions)
-    runs = [own[0] for by_policy in comparison.runs.values() for own in list(by_policy.values())[:1]]
+    runs = _first_runs(comparison)
     if not runs or comparison.metrics[column.metric].topic not in ("placement", "preferences", "cost"):
         return assumptions
     return _about_nodes(comparison, column, runs, assumptions)
@@ -99,17 +97,28 @@ def _power_model(comparison: Comparison) -> PowerModel | None:
     return power_model(comparison.tables(run) for run in firsts)
 
 
-def energy_period(comparison: Comparison, rows: Sequence[MetricColumn]) -> EnergyPeriod | None:
-    """Describe the time over which some of the ``rows`` sum power; None if none does."""
-    nouns = tuple(comparison.metrics[row.metric].noun() for row in rows if row.metric in SUMS_OF_POWER)
-    if not nouns:
+def idle_power(comparison: Comparison, rows: Sequence[MetricColumn]) -> IdlePower | None:
+    """Say for which time some ``rows`` count the power of empty nodes; None if none of them has that power."""
+    if not any(row.metric in WITH_IDLE_POWER for row in rows):
         return None
-    runs = list(_all_runs(comparison))
-    if all(energy_periods(run) != [(0, run.t_end_us)] for run in runs):
-        return EnergyPeriod(nouns, "window")
-    if all(run.t_end_us == horizon_us(run) for run in runs):
-        return EnergyPeriod(nouns, "horizon")
-    return EnergyPeriod(nouns, "own end")
+    tables = comparison.tables(next(_all_runs(comparison)))
+    options = energy_options(tables)
+    if options is None or options.switch_off_empty:
+        return IdlePower.NEVER
+    return IdlePower.PLANNED if measured_time(tables).is_open else IdlePower.STATED
+
+
+def _late_share(comparison: Comparison, column: MetricColumn) -> float:
+    if comparison.metrics[column.metric].covers == "jobs":
+        return 0.0
+    tables = [comparison.tables(run) for run in _first_runs(comparison)]
+    share = max((timeline_of(one).late_share for one in tables if measured_time(one).is_open), default=0.0)
+    return share if share > MOSTLY_LATE else 0.0
+
+
+def _first_runs(comparison: Comparison) -> list[Run]:
+    """List the first run of each workload."""
+    return [own[0] for by_policy in comparison.runs.values() for own in list(by_policy.values())[:1]]
 
 
 def _rollout(comparison: Comparison, findings: Sequence[Finding]) -> Rollout | None:
@@ -198,35 +207,25 @@ def _about_snapshot(comparison: Comparison, assumptions: Assumptions) -> Assumpt
 def _about_nodes(
     comparison: Comparison, column: MetricColumn, runs: Sequence[Run], assumptions: Assumptions
 ) -> Assumptions:
-    """Add the start, the window, and what a node counts for. ``runs`` has the first of each workload."""
+    """Add the start, and what a node counts for. ``runs`` has the first of each workload."""
     sizes = max((len(own[0].sizes) for own in comparison.profiles.values()), default=1)
     is_unequal = bool(comparison.results.plan.get("traits", {}).get("unequal_resources", sizes > 1))
+    counts_nodes = column.metric in (nodes_in_use_mean.name, node_hours_in_use.name)
     assumptions = replace(
         assumptions,
         running_pods=max(run.facts.get("running_pods", 0) for run in runs),
         starts_as_recorded=all(map(_starts_as_recorded, runs)),
-        counts_removable=column.metric in IN_USE and not any(has_node_groups(run.config) for run in runs),
+        counts_removable=column.metric in OF_NODES_IN_USE and not any(has_node_groups(run.config) for run in runs),
         can_autoscale=all(run.trace.get("mode") == "timestamp" and run.t_end_us > 0 for run in runs),
-        counted_sizes=sizes if column.metric == NODES_IN_USE and is_unequal else 0,
+        counted_sizes=sizes if counts_nodes and is_unequal else 0,
     )
-    metric = comparison.metrics[column.metric]
-    replay = comparison.tables(runs[0]).replay
-    window_us = window_end_us(replay)
-    late_share = 1 - window_us / max(runs[0].t_end_us, 1)
-    if not window_us:
+    time = measured_time(comparison.tables(runs[0]).replay)
+    if time.is_instant or comparison.metrics[column.metric].topic != "cost":
         return assumptions
-    assumptions = replace(assumptions, is_batch=planned_end_us(replay) is not None)
-    if metric.topic != "cost":
-        misses_most = metric.covers == "arrivals" and late_share > 0.5 and not runs[0].replicate.get("measure_to_us")
-        return replace(assumptions, window_s=window_us / 1e6) if misses_most else assumptions
     assumptions = replace(assumptions, adds_autoscaler=all(_adds_autoscaler(comparison, run) for run in runs))
     if _removes_no_node(comparison):
-        assumptions = replace(assumptions, unscaled_s=window_us / 1e6)
-    if late_share < _NOTICEABLE_SHARE:
-        return assumptions
-    if metric.covers == "arrivals":
-        return replace(assumptions, window_s=window_us / 1e6)
-    return replace(assumptions, late_share=late_share)
+        assumptions = replace(assumptions, unscaled_s=time.periods[-1][1] / 1e6)
+    return assumptions
 
 
 def _adds_autoscaler(comparison: Comparison, run: Run) -> bool:
@@ -240,14 +239,14 @@ def _adds_autoscaler(comparison: Comparison, run: Run) -> bool:
 
 
 def _removes_no_node(comparison: Comparison) -> bool:
-    """Return whether every run has an autoscaler, which kept all nodes until the last arrival."""
+    """Return whether every run has an autoscaler, which kept all nodes throughout the measured time."""
     for run in _all_runs(comparison):
         autoscaling = autoscaling_of(run.config)
         if not (autoscaling.get("recorded") or autoscaling.get("scaler")):
             return False
         replay = comparison.tables(run).replay
         costs = replay.optional("node_costs")
-        if costs is None or (costs["t_to_us"] < window_end_us(replay)).any():
+        if costs is None or (costs["t_to_us"] < min(measured_time(replay).periods[-1][1], run.t_end_us)).any():
             return False
     return True
 

@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from ksched.common import features
-from ksched.question import FILL, IDLE, WAITS, WHOLE_BILLS
+from ksched.question import FILL, IDLE, WAITS
 from ksched.report.analysis.comparison import Comparison, gap_between
 from ksched.report.analysis.conflicts import has_nothing_to_judge, lacks_input, missing_inputs
 from ksched.report.analysis.grid import labelled
@@ -257,7 +257,7 @@ def _is_baseline_best(comparison: Comparison, column: MetricColumn) -> bool:
                 return False
             if gap_between(comparison, baseline, policy, workload, None):
                 return False
-            if _opposite(comparison, result) or _contrary_bill(comparison, result):
+            if _opposite(comparison, result):
                 return False
     return True
 
@@ -288,7 +288,6 @@ def _finding(comparison: Comparison, result: Difference, costs: tuple[Difference
         recorded_value(comparison, result.workload, result.column),
         value_placed_again(comparison, result),
         tuple(rival_costs),
-        _contrary_bill(comparison, result),
         harms=_harms(comparison, result),
         measured_risks=_measured_risks(comparison, result),
         patches=next(filter(None, (module.patches(comparison, result) for module in features.advisers())), None),
@@ -322,17 +321,6 @@ def harms_of(comparison: Comparison, policy: str, workload: str) -> list[Harm]:
     """List the services that are worse off under a policy than under the baseline, the most harmed first."""
     own, baseline = (comparison._records.of(side, workload) for side in (policy, comparison.baseline))
     return harmed_services(own, baseline, comparison._limits)
-
-
-def _contrary_bill(comparison: Comparison, result: Difference) -> Difference | None:
-    """Return the change in the whole bill if the hourly one goes the other way, as when lost work is repeated late."""
-    for column in columns_of(comparison, [(WHOLE_BILLS.get(result.metric.name, ""), "")]):
-        bill = from_baseline(comparison, result.policy, result.workload, column)
-        if bill is None or bill.is_noise or not bill.is_comparable:
-            continue
-        if not result.is_zero and bill.is_worse != result.is_worse:
-            return bill
-    return None
 
 
 def _opposite(comparison: Comparison, result: Difference) -> Difference | None:

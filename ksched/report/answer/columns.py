@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 import pandas as pd
 
-from ksched.question import IN_USE, PROVISIONED
+from ksched.question import OF_NODES_IN_USE, OF_NODES_PROVISIONED
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.primary import Key, keys_of
 from ksched.report.answer.record import MetricColumn
@@ -21,8 +21,9 @@ HEADLINES = 6
 
 
 def columns_of(comparison: Comparison, keys: Iterable[Key]) -> list[MetricColumn]:
-    """Return a column for each of some metrics that has a value."""
-    defined = [key for key in dict.fromkeys(keys) if key in comparison.defined]
+    """Return a column for each of some metrics that has a value. A mean that is no count gives way to its total."""
+    shown = [(comparison._totals.get(metric, metric), part) for metric, part in keys]
+    defined = [key for key in dict.fromkeys(shown) if key in comparison.defined]
     return [MetricColumn(metric, part, comparison.metrics[metric].heading(part)) for metric, part in defined]
 
 
@@ -68,7 +69,7 @@ def answer_column(comparison: Comparison) -> MetricColumn:
     candidates = columns_of(comparison, comparison.primary)
     if comparison.declared and comparison.results.plan.get("focus"):
         candidates = candidates[:1]
-    elif not comparison.declared and comparison.question.metric in (*IN_USE, *PROVISIONED):
+    elif not comparison.declared and comparison.question.metric in (*OF_NODES_IN_USE, *OF_NODES_PROVISIONED):
         # That nothing is saved is the result, unless the same nodes hold more pods.
         names = (comparison.question.metric, "scheduled_pods")
         candidates = [column for column in candidates if column.metric in names]

@@ -6,7 +6,7 @@ import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import Any, Literal, NamedTuple
+from typing import Any, NamedTuple
 
 from ksched.common.significance import fewest_replicates
 from ksched.common.warning_record import WarningRecord, warning_line
@@ -252,7 +252,6 @@ class Finding:
         recorded: The value in the cluster's own record; NaN without one.
         placed_again: The policy's value once all pods have been placed again; NaN unless that was replayed too.
         rival_costs: The costs in which it is worse than a rival that it does not lose to, unless they are noise.
-        whole_bill: Its difference in the bill of the whole run, if that of the hourly one has the other sign.
         chosen_from: The number of variants of which it is the best.
         harms: The services that are worse off than under the baseline, the most harmed first; None without services.
         patches: What its requests alone give, if it rolled out any.
@@ -270,7 +269,6 @@ class Finding:
     recorded: float = math.nan
     placed_again: float = math.nan
     rival_costs: tuple[Difference, ...] = ()
-    whole_bill: Difference | None = None
     chosen_from: int = 1
     harms: tuple[Harm, ...] | None = None
     patches: Patches | None = None
@@ -404,11 +402,12 @@ class Rollout(NamedTuple):
     replaced: Mapping[str, float]
 
 
-class EnergyPeriod(NamedTuple):
-    """The ``nouns`` of the rows that sum power over time, and where that time ends."""
+class IdlePower(Enum):
+    """For which time the power of an empty node counts."""
 
-    nouns: tuple[str, ...]
-    end: Literal["own end", "horizon", "window"]
+    NEVER = "it is switched off"
+    PLANNED = "while some job would run if none waited"
+    STATED = "until a horizon, or another stated end"
 
 
 @dataclass(frozen=True, order=True)
@@ -437,12 +436,10 @@ class Assumptions:
         counts_removable: Whether an empty node counts as saved, although nothing removes it.
         can_autoscale: Whether time passes in the replays, so that an autoscaler could remove it.
         counted_sizes: The sizes of nodes that the metric counts alike, if there are several.
-        late_share: The share of the run that falls after the last arrival, if the metric bills that too.
+        late_share: The share of the work that lies after the last arrival, if that is most, and the metric sums it.
         cell_nodes: The mean number of nodes in a cell, if the replicates are cells. A gain depends on it.
-        window_s: The end of the metric's averaging window, if the run lasts much longer.
-        is_batch: Whether that window ends with the planned end of a batch, instead of the last arrival.
         adds_autoscaler: Whether the replays have node groups, although the nodes of the recorded cluster never changed.
-        unscaled_s: The end of that window, if the autoscaler removed no node in it under any policy.
+        unscaled_s: The length of the measured time, if the autoscaler removed no node in it under any policy.
         guessed_bounds: The guessed bounds of node groups that kept a node or delayed a pod.
         guessed_pools: The NodePools whose settings were not recorded.
         estimated_types: How many instance types were bought that the trace lacks.
@@ -462,7 +459,7 @@ class Assumptions:
         traffic_units: What traffic is measured in, "bytes" or "requests", if the question is traffic.
         columns_read: The own columns that each policy read, by "job" or "node"; under "model", the run-time model.
         power: What the power model assumed, if there is one.
-        energy_period: The time that energy, its cost and its carbon cover, if the summary table has one of them.
+        idle_power: When an empty node draws power, if the summary table has energy, its cost or its carbon.
         deciding_input: The input of the policies under study that chose the primary metric, as a noun.
         outranked: The policies of the summary whose order of jobs gave way to pod priorities.
     """
@@ -480,8 +477,6 @@ class Assumptions:
     counted_sizes: int = 0
     late_share: float = 0.0
     cell_nodes: int = 0
-    window_s: float = 0.0
-    is_batch: bool = False
     adds_autoscaler: bool = False
     unscaled_s: float = 0.0
     guessed_bounds: tuple[GuessedBound, ...] = ()
@@ -505,7 +500,7 @@ class Assumptions:
     power: PowerModel | None = None
     deciding_input: str = ""
     outranked: tuple[str, ...] = ()
-    energy_period: EnergyPeriod | None = None
+    idle_power: IdlePower | None = None
 
 
 class Obstacle(Enum):

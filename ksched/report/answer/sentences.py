@@ -28,10 +28,10 @@ from ksched.report.answer.record import (
     Bar,
     Curve,
     Difference,
-    EnergyPeriod,
     Evidence,
     Finding,
     GridResult,
+    IdlePower,
     Obstacle,
     Rollout,
     Significance,
@@ -74,10 +74,10 @@ _OBSTACLES = {
     Obstacle.NO_DIFFERENCE: "No difference: every metric is equal under all policies.",
     Obstacle.UNDEFINED: "No winner: fewer than two policies have a value of {details}.",
 }
-_ENERGY_PERIODS = {
-    "own end": "until each policy's own last job has ended",
-    "horizon": "until the horizon",
-    "window": "over the same windows under all policies",
+IDLE_POWER = {
+    IdlePower.NEVER: "An empty node draws no power; a full bill needs `energy.switch_off_empty: false` and `horizon`.",
+    IdlePower.PLANNED: "Idle power counts while some job would run if none waited; a full bill needs `horizon`.",
+    IdlePower.STATED: "Empty nodes draw their idle power throughout the measured time.",
 }
 _FORESIGHT = {
     "exact": "the exact run times",
@@ -196,7 +196,6 @@ def _lead(answer: Answer, *, with_values: bool) -> list[Sentence]:
             lead += _in_brief(answer, findings[0], with_values)
         else:
             lead += _on_one_workload(answer, findings[0], with_values)
-        lead += _whole_bills(answer, findings)
     return _with_repeats_marked(lead)
 
 
@@ -425,12 +424,6 @@ def _beside_others(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]
 def _is_outclassed(answer: Answer, rival: Difference) -> bool:
     """Return whether a lead over a rival says nothing, since the panel has shown the baseline to be stronger."""
     return answer.best_built_in == answer.baseline and not rival.is_worse
-
-
-def _whole_bills(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]:
-    for bill in filter(None, (finding.whole_bill for finding in findings)):
-        place = f" on {_places(answer, [bill.workload])}" if len(answer.workloads) > 1 else ""
-        yield f"But until the last job ends{place}, it has {clause(bill)} ({_values(bill)})."
 
 
 def _disagreement(result: Difference, opposite: Difference) -> str:
@@ -1071,21 +1064,15 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
     if assumptions.unscaled_s and not has_patches:  # their replay may have removed nodes
         span = scale("s", assumptions.unscaled_s).value(assumptions.unscaled_s)
         yield f"The autoscaler removed no node in the {span} that the result covers; it does so only after a delay."
-    elif assumptions.window_s:
-        span = scale("s", assumptions.window_s).value(assumptions.window_s)
-        end = "the batch would end without waits" if assumptions.is_batch else "the last arrival"
-        yield f"This covers the {span} until {end}."
     if assumptions.late_share:
-        yield Advised(
-            f"{assumptions.late_share:.0%} of the run falls after the last arrival", "`cost_provisioned` omits that"
-        )
+        yield f"{assumptions.late_share:.0%} of the work lies after the last arrival; `horizon` sets an earlier end."
     if assumptions.traffic_units:
         yield f"Traffic is counted in {' or '.join(assumptions.traffic_units)}."
     if assumptions.routing:
         condition = "Depending on the Service, " if len(assumptions.routing) > 1 else ""
         yield f"{condition}kube-proxy sends requests to {'; or to '.join(assumptions.routing)} (`traffic.service`)."
-    if assumptions.energy_period is not None:
-        yield energy_period_sentence(assumptions.energy_period)
+    if assumptions.idle_power is not None:
+        yield IDLE_POWER[assumptions.idle_power]
     if assumptions.power is not None:
         yield from power_sentences(assumptions.power)
     yield from _traces(answer)
@@ -1102,11 +1089,6 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
     if assumptions.places_afresh:
         nodes = f" on the {count(assumptions.snapshot_nodes, 'node', ',')}" if assumptions.snapshot_nodes else ""
         yield Advised(f"All pods are scheduled afresh{nodes}", "`ksched capacity` finds how few nodes suffice")
-
-
-def energy_period_sentence(period: EnergyPeriod) -> str:
-    """Name the time that energy and its carbon cover."""
-    return f"The table sums {listed(period.nouns)} {_ENERGY_PERIODS[period.end]}."
 
 
 def power_sentences(model: PowerModel) -> Iterator[Sentence]:

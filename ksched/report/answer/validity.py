@@ -117,7 +117,7 @@ def _missed_faults(comparison: Comparison) -> Iterator[str]:
 
 
 def _different_periods(comparison: Comparison, answer: Answer) -> Iterator[str]:
-    """Warn if the compared axis changes the input, from which the periods of time averages follow."""
+    """Warn if the compared axis changes the input, and with it the stated time."""
     averages = [row.title for row in answer.columns if comparison.metrics[row.metric].covers != "jobs"]
     if averages and comparison._unequal_periods:
         scope = f" on {listed(comparison._unequal_periods)}" if len(comparison.workloads) > 1 else ""

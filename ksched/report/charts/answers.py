@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from itertools import cycle
 from typing import Literal
 
 import numpy as np
 import pandas as pd
 
-from ksched.question import IN_USE, PROVISIONED
+from ksched.question import NODES_IN_USE, OF_NODES_IN_USE, OF_NODES_PROVISIONED
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.differences import shown_bound
 from ksched.report.answer.record import MetricColumn
@@ -17,10 +18,11 @@ from ksched.report.charts.curves import DEMAND, time_figures
 from ksched.report.charts.figure import NEUTRAL, Figure, Spec
 from ksched.report.charts.spec import Quantity, band_note, chart, policy_lines, time_axis
 from ksched.report.data import weighed_nodes
-from ksched.report.data.billing import window_end_us
+from ksched.report.data.measured_time import stated_end_us
 from ksched.report.data.nodes_in_use import Steps, fewest_nodes
 from ksched.report.data.occupancy import integral, knows_daemons
 from ksched.report.data.results import RunTables
+from ksched.report.data.windows import whole_replay
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.views import series
 from ksched.report.views.series import Floats
@@ -42,22 +44,22 @@ def in_use(comparison: Comparison, workload: str) -> list[Figure]:
     first = _first_run(comparison, workload)
     if first is None or not knows_daemons(first):
         return []
-    weight = _weight(comparison, IN_USE)
+    weight = _weight(comparison, OF_NODES_IN_USE)
     note = "Brief peaks are averaged out."
-    nodes = MetricColumn(IN_USE[0], "", "")
+    nodes = MetricColumn(NODES_IN_USE, "", "")
     has_bound = weight == "nodes" and not math.isnan(shown_bound(comparison, workload, nodes))
     if has_bound:
         note = f"The grey area is the lower bound: the demand, rounded up to whole nodes. {note}"
     figures = _over_time(comparison, workload, weighed_nodes.in_use, weight, "in use", note)
     if figures and has_bound:
-        _add_bound(figures[0], comparison, workload, window_end_us(first.replay))
+        _add_bound(figures[0], comparison, workload, _end_us(comparison, workload))
     return figures
 
 
 def node_count(comparison: Comparison, workload: str) -> list[Figure]:
     """Draw the nodes that are paid for over time; nothing without node groups."""
-    if comparison.answer.column.metric in PROVISIONED:
-        weight = _weight(comparison, PROVISIONED)
+    if comparison.answer.column.metric in OF_NODES_PROVISIONED:
+        weight = _weight(comparison, OF_NODES_PROVISIONED)
         return _over_time(comparison, workload, weighed_nodes.provisioned, weight, "provisioned", "")
 
     def curve(run: RunTables, edges: Floats) -> tuple[Floats, ...]:
@@ -76,11 +78,17 @@ def _first_run(comparison: Comparison, workload: str) -> RunTables | None:
     return comparison.tables(runs[0]) if runs else None
 
 
-def _weight(comparison: Comparison, metrics: tuple[str, str, str]) -> str:
-    """Return what a node counts for in the answer, given the metrics of the nodes' number, size and price."""
-    _, capacity, cost = metrics
+def _end_us(comparison: Comparison, workload: str) -> int:
+    """Return the stated end of a workload's measured time, or else that of its longest run."""
+    runs = [whole_replay(run) for own in comparison.runs[workload].values() for run in own]
+    return stated_end_us(runs[0]) or max(run.t_end_us for run in runs)
+
+
+def _weight(comparison: Comparison, metrics: Sequence[str]) -> str:
+    """Return what a node counts for in the answer, given the means and totals of the nodes' number, size and price."""
     column = comparison.answer.column
-    return {capacity: column.part, cost: "price"}.get(column.metric, "nodes")
+    weights = dict(zip(metrics, cycle(["nodes", column.part, "price"])))
+    return weights.get(column.metric, "nodes")
 
 
 def _over_time(
@@ -91,11 +99,11 @@ def _over_time(
     state: Literal["in use", "provisioned"],
     note: str,
 ) -> list[Figure]:
-    """Draw the summed weight of some nodes in the window of the time averages, beside the cluster's own record."""
+    """Draw the summed weight of some nodes over the measured time, beside the cluster's own record."""
     first = _first_run(comparison, workload)
     if first is None:
         return []
-    end_us = window_end_us(first.replay)
+    end_us = _end_us(comparison, workload)
     title = f"{_WEIGHT_NAMES[weight]} {state}"
 
     def means(periods: weighed_nodes.Periods | None, edges: Floats) -> Floats:

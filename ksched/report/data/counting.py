@@ -1,21 +1,15 @@
-"""Decide which jobs of a run count, and over which period each average runs.
+"""Decide which jobs of a run count: those that arrive in its measured periods, by the clock of the trace.
 
 ``compare``, ``evaluate``, ``tune``, ``Objective`` and the gym all pass their runs through :func:`measured_alike`.
-
-1. A job counts if it arrives in the measured time, by the clock of the trace, whenever it is released.
-2. A total, such as energy, ends with its own run.
-3. A state of the cluster, such as its nodes or its imbalance, is averaged over the *arrival window*, since a few jobs
-   that run for weeks afterwards would dilute every difference. That window follows from the input.
-
-Only utilisation and goodput, which are shares of it by definition, cover a run's own length.
+``measured_time.py`` decides over which time the cluster is measured. Only utilisation and goodput, which are shares of
+it by definition, cover a run's own length.
 """
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 import numpy as np
 import numpy.typing as npt
@@ -24,40 +18,18 @@ import pyarrow as pa
 
 from ksched.common import features
 from ksched.common.accounting import states
-from ksched.common.accounting.arrays import US_PER_S, Bools, Floats, positions, take
-from ksched.common.result_directory.layout import SEPARATE_PERIOD
+from ksched.common.accounting.arrays import Bools, Floats, positions, take
 from ksched.report.data.column_arrays import ColumnArrays, columns_of
-from ksched.report.data.job_classes import fastest_seconds, is_daemon
 from ksched.report.data.job_classes import positions as rows_in
 from ksched.report.data.owners import SharedOwners
 from ksched.report.data.windows import horizon_us, select_window
-from ksched.units import US_PER_HOUR
 
 if TYPE_CHECKING:
+    from ksched.report.data.measured_time import Timeline
     from ksched.report.data.results import Run, RunTables
 
 Period = tuple[int, int]
 """A begin and an end, in microseconds."""
-_MAX_START_UP_US = US_PER_HOUR
-"""If pods that never end arrive over a longer time, that is the growth of a cluster, whose mean has a meaning."""
-
-
-class Timeline(NamedTuple):
-    """What the input says about the time of a replay.
-
-    Attributes:
-        first_us: The first arrival of a pod.
-        last_us: The last one, or the end of a history.
-        end_us: When all pods would have ended without waits, or the horizon.
-        batch_end_us: The same, if most run mainly after the last arrival.
-        is_start_up: Whether the pods arrive within a short time and never end. Only the state that they reach counts.
-    """
-
-    first_us: int = 0
-    last_us: int = 0
-    end_us: int = 0
-    batch_end_us: int | None = None
-    is_start_up: bool = False
 
 
 @dataclass
@@ -161,14 +133,6 @@ def own_periods(tables: RunTables) -> list[Period]:
     return periods_until(run, end_us)
 
 
-def planned_periods(run: Run) -> list[Period]:
-    """Return a replicate's measured periods, even if its run ends earlier, and otherwise the whole run."""
-    end_us = _fixed_end_us(run)
-    if end_us is None:
-        end_us = run.t_end_us
-    return periods_until(run, _within_horizon(run, end_us))
-
-
 def periods_until(run: Run, end_us: int) -> list[Period]:
     """Let the measured periods end at a time. There are several where windows with gaps are measured together."""
     *earlier, (begin_us, _) = run.replicate.get("periods") or [(run.replicate.get("measure_from_us", 0), None)]
@@ -179,11 +143,6 @@ def periods_until(run: Run, end_us: int) -> list[Period]:
 def _fixed_end_us(run: Run) -> int | None:
     """Return when a replicate's measured time ends; None if that includes the time after the last arrival."""
     return None if run.replicate.get("includes_drain") else run.replicate.get("measure_to_us")
-
-
-def _within_horizon(run: Run, time_us: int) -> int:
-    limit_us = horizon_us(run)
-    return time_us if limit_us is None else min(time_us, limit_us)
 
 
 def time_within(periods: list[Period], begins: npt.ArrayLike, ends: npt.ArrayLike) -> Floats:
@@ -197,120 +156,3 @@ def durations_us(periods: list[Period], times_us: npt.ArrayLike) -> Floats:
     """Return how long each state lasts within the periods, given when it begins. The last one never ends."""
     begins_us = np.asarray(times_us, dtype=np.int64)
     return time_within(periods, begins_us, np.append(begins_us[1:], np.iinfo(np.int64).max))
-
-
-# --- the arrival window ---------------------------------------------------------------------------------------------
-
-
-def arrival_window(run: RunTables) -> list[Period]:
-    """Return the measured periods from the first arrival to the last, or to the planned end of a batch.
-
-    There are none in a replay without times, or if only the state after a start-up counts.
-    """
-    timeline = timeline_of(run)
-    end_us = planned_end_us(run)
-    if end_us is not None:
-        periods = periods_until(run.run, end_us)
-        return [(max(begin, timeline.first_us), end) for begin, end in periods if end > timeline.first_us]
-    if timeline.is_start_up and not run.run.replicate:
-        return []
-    return arrival_periods(run)
-
-
-def state_periods(run: RunTables) -> list[Period]:
-    """Return the periods over which a state is averaged. After a start-up, only the last state counts."""
-    window = arrival_window(run)
-    if window or run.run.replicate:
-        return window
-    if timeline_of(run).is_start_up:
-        return [(run.run.t_end_us, run.run.t_end_us + 1)]
-    return planned_periods(run.run)
-
-
-def arrival_periods(run: RunTables) -> list[Period]:
-    """Return the measured periods between the first arrival and the last; none if all jobs arrive at once."""
-    first_us, last_us, *_ = timeline_of(run)
-    periods = planned_periods(run.run)
-    # A separate period ends after its own last arrival.
-    if _fixed_end_us(run.run) is not None and (last_us > first_us or run.run.replicate["measure_from_us"]):
-        last_us = periods[-1][1]
-    periods = [(max(begin, first_us), min(end, last_us)) for begin, end in periods]
-    return [(begin, end) for begin, end in periods if end > begin]
-
-
-def planned_end_us(run: RunTables) -> int | None:
-    """Return when the measured pods of a batch would end, if none waited; None if they are no batch."""
-    if run.run.keeps_running:  # the measured time was chosen for pods that are running already
-        return None
-    return measured_end_us(run.run, timeline_of(run).batch_end_us)
-
-
-def measured_end_us(run: Run, batch_end_us: int | None) -> int | None:
-    """Limit the end of a batch to the horizon; None if the run measures only jobs that others follow."""
-    if batch_end_us is None or not _measures_last_jobs(run):
-        return None
-    end_us = _within_horizon(run, batch_end_us)
-    return end_us if end_us > planned_periods(run)[-1][0] else None
-
-
-def _measures_last_jobs(run: Run) -> bool:
-    """Return False for a part of a trace that other jobs follow. Any short part of a stream looks like a batch."""
-    kind = run.replicate.get("kind")
-    if kind == SEPARATE_PERIOD:
-        return not run.replicate["index"]  # the trace itself
-    if run.is_window_of_replay:
-        return bool(run.replicate.get("includes_drain"))
-    return kind != "window"
-
-
-def timeline_of(tables: RunTables) -> Timeline:
-    """Return the timeline of a run's input."""
-    from ksched.report.data.results import RunTables
-
-    shared = tables.run._shared
-    if shared is None:
-        return _read_timeline(tables.replay)
-    if shared.timeline is None:
-        first = tables if shared.first.path == tables.run.path else RunTables(shared.first)
-        shared.timeline = _read_timeline(first.replay)
-    return shared.timeline
-
-
-def _read_timeline(replay: RunTables) -> Timeline:
-    run = replay.run
-    begins_us = arrivals_us(run, columns_of(replay, "replicas"))
-    # The pods of DaemonSets follow the nodes, and not the trace.
-    is_submitted = ~np.isnan(begins_us)
-    if (daemons := is_daemon(replay)).any():
-        is_submitted &= ~np.isin(np.arange(len(begins_us)), replay.replica_rows[daemons])
-    if not run.pending_time_meaningful or not is_submitted.any():
-        return Timeline()
-    if "observed_us" in run.facts:
-        observed_us = _within_horizon(run, int(run.facts["observed_us"]))
-        return Timeline(0, observed_us, observed_us)
-
-    begins_us = begins_us[is_submitted]
-    first_us = int(begins_us.min())
-    last_us = int(begins_us.max())
-    if holder := features.holder(run.facts):
-        begins_us, ends_us = holder.earliest_spans_us(replay)
-        end_us = horizon_us(run) or np.fmax.reduce(ends_us, initial=last_us)
-        return Timeline(first_us, last_us, int(end_us), end_of_batch_us(begins_us, ends_us))
-
-    finished_us = begins_us + US_PER_S * fastest_seconds(replay, "replicas")[is_submitted]
-    deleted_us = columns_of(replay, "replicas").floats("t_end_us")[is_submitted]
-    ends_us = np.where(np.isnan(finished_us), deleted_us, finished_us)
-    is_lasting = np.isnan(ends_us)
-    # What never ends is planned to last as long as the rest of the input.
-    input_end_us = horizon_us(run) or np.fmax.reduce(ends_us, initial=last_us)
-    ends_us[is_lasting] = input_end_us
-    is_start_up = bool(is_lasting.all()) and horizon_us(run) is None and last_us <= _MAX_START_UP_US
-    return Timeline(first_us, last_us, int(input_end_us), end_of_batch_us(begins_us, ends_us), is_start_up)
-
-
-def end_of_batch_us(begins_us: Floats, ends_us: Floats) -> int | None:
-    """Return the last of some ends, if most spans lie mainly after the last begin."""
-    runs_mainly_afterwards = (begins_us + ends_us) / 2 > begins_us.max(initial=-math.inf)
-    if 2 * runs_mainly_afterwards.sum() <= len(begins_us):
-        return None
-    return round(float(ends_us.max()))

@@ -7,8 +7,9 @@ import pandas as pd
 
 from ksched.common.accounting.arrays import Ints
 from ksched.report.data.column_arrays import Arrays, columns_of, select_rows
-from ksched.report.data.counting import arrival_window, durations_us, timeline_of
+from ksched.report.data.counting import durations_us
 from ksched.report.data.job_classes import is_daemon
+from ksched.report.data.measured_time import measured_time, without_lasting_tail
 from ksched.report.data.occupancy import REQUEST, node_capacity, node_intervals
 from ksched.report.data.results import RunTables, once_a_run
 
@@ -31,7 +32,7 @@ def _at(steps: Steps, times: Ints) -> Ints:
 @once_a_run
 def busy_intervals(replay: RunTables) -> Arrays:
     """Select the rows of ``node_intervals`` in which a node has a pod other than a DaemonSet's or a static one."""
-    intervals = node_intervals(replay)
+    intervals = without_lasting_tail(replay, node_intervals(replay))
     return select_rows(intervals, intervals["workload_pods"] > 0)
 
 
@@ -76,18 +77,32 @@ def fewest_nodes(replay: RunTables) -> Steps:
     return times, np.minimum(fewest, _at(nodes_in_use(replay), times))
 
 
-def mean_and_peak(run: RunTables, steps: Steps) -> tuple[float, float]:
-    """Reduce a count over the arrival window. Without one, both values are its peak in the whole run."""
-    periods = arrival_window(run)
-    if not periods:
-        return float(steps[1].max()), float(steps[1].max())
-    # The final state holds for the rest of the window.
-    times, counts = (values[steps[0] <= run.run.t_end_us] for values in steps)
-    weights = durations_us(periods, times)
-    # Equal integrals that were summed over different intervals must compare as equal.
-    mean = round(float(np.average(counts, weights=weights)), 10)
-    # The last arrival lasts for no time of the mean, but belongs to the peak.
-    is_seen = weights > 0
-    if periods[-1][1] == timeline_of(run).last_us:
-        is_seen[np.searchsorted(times, periods[-1][1], side="right") - 1] = True
-    return mean, float(counts[is_seen].max())
+def mean_of(run: RunTables, steps: Steps, less: int = 0) -> float:
+    """Sum a count over the measured time, subtract ``less``, and divide by the length that follows from the input.
+
+    In a replay without times, this is the peak.
+    """
+    length_us = measured_time(run).length_us
+    if not run.run.pending_time_meaningful or not length_us:
+        return float(steps[1].max())
+    counts, durations = _measured_steps(run, steps)
+    # Python's integers keep equal totals equal, whatever their intervals.
+    total = int(durations.astype(object) @ counts.astype(object))
+    return (total - less) / length_us
+
+
+def peak_of(run: RunTables, steps: Steps) -> float:
+    """Return the highest value of a count in the measured time."""
+    counts, durations = _measured_steps(run, steps)
+    if measured_time(run).is_instant or not durations.any():
+        return float(steps[1].max())
+    return float(counts[durations > 0].max())
+
+
+def _measured_steps(run: RunTables, steps: Steps) -> tuple[Ints, Ints]:
+    """Return each value of a count, and for how many microseconds it is measured."""
+    times, counts = steps
+    # The final state holds for the rest of a stated time.
+    is_reached = times <= run.run.t_end_us
+    durations = durations_us(measured_time(run).periods, times[is_reached])
+    return counts[is_reached], durations.astype(np.int64)

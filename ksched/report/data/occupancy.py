@@ -66,8 +66,8 @@ def node_intervals(run: RunTables) -> Arrays:
 
     Returns:
         The columns ``row`` (of ``nodes``), ``begin`` and ``end`` in us, the ``cpu``, ``memory``, ``gpu`` and
-        ``pods`` held, the ``workload_pods`` among these (see :func:`is_daemon`), and ``down``: the node has crashed,
-        and holds nothing even if pods are still bound to it.
+        ``pods`` held, the ``workload_pods`` among these (see :func:`is_daemon`), the ``ending_pods`` among those,
+        and ``down``: the node has crashed, and holds nothing even if pods are still bound to it.
         The final state lasts until 1 us after the run, so that it always has an interval.
     """
     added, removed = _lifetimes(run)
@@ -91,7 +91,7 @@ def node_intervals(run: RunTables) -> Arrays:
     last_added = np.maximum.accumulate(np.where(order < len(rows), order, 0))
     columns = {"row": rows[last_added[lasting]], "begin": at[lasting], "end": at[lasting + 1]}
     no_change = np.zeros(len(rows), dtype=np.int64)
-    for name in ("down", *REQUEST, "pods", "workload_pods"):
+    for name in ("down", *REQUEST, "pods", "workload_pods", "ending_pods"):
         amount = pods[name]
         # Everything is released by the end of a stay, so the sum is zero again for the next one.
         total = np.cumsum(np.concatenate([no_change, amount, -amount, no_change])[order])[lasting]
@@ -111,6 +111,7 @@ def _occupants(run: RunTables, added: Ints) -> Arrays:
     occupants = locate(pods) | {resource: pods.ints(column) for resource, column in REQUEST.items()}
     occupants["pods"] = np.ones(len(pods), dtype=np.int64)
     occupants["workload_pods"] = (~is_daemon(run)).astype(np.int64)
+    occupants["ending_pods"] = occupants["workload_pods"] * pods.is_known("t_end_us")
     occupants["down"] = np.zeros(len(pods), dtype=np.int64)
     occupants = select_rows(occupants, run.held_node)
 
@@ -193,6 +194,7 @@ def cluster_states(run: RunTables) -> Arrays:
     """Return the state of the cluster after every change.
 
     The columns are named as in ``samples``: ``t_us``, ``allocated_<resource>`` and ``imbalance_<resource>``.
+    ``load_<resource>`` has the sum of the requests.
     """
     return _states(run, node_intervals(run), run.resources)
 
@@ -218,7 +220,8 @@ def _states(run: RunTables, intervals: Arrays, resources: Iterable[str]) -> Arra
         share = np.rint(held / np.maximum(capacity, 1) * _SHARE_UNIT).astype(np.int64)
         nodes = np.maximum(total(np.sign(capacity)), 1)
         variance = total(share**2) / nodes - (total(share) / nodes) ** 2
-        result[f"allocated_{resource}"] = total(held) / np.maximum(total(capacity), 1)
+        result[f"load_{resource}"] = total(held).astype(np.float64)
+        result[f"allocated_{resource}"] = result[f"load_{resource}"] / np.maximum(total(capacity), 1)
         result[f"imbalance_{resource}"] = np.sqrt(np.maximum(variance, 0)) / _SHARE_UNIT
     return select_rows(result, times <= run.run.t_end_us)
 

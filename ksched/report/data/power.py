@@ -1,4 +1,4 @@
-"""The power that the nodes of a run draw, and what a kilowatt-hour costs on each, over the period of its comparison."""
+"""The power that the nodes of a run draw, and what a kilowatt-hour costs on each."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from ksched.common.documents import Document, validated
 from ksched.common.power import EnergyOptions, NodePower, RatedPower
 from ksched.common.signals import Series, constant_series, daily_series, local_date, signals_of
 from ksched.errors import InputError
-from ksched.report.data.counting import Period, planned_periods
+from ksched.report.data.measured_time import measured_time, without_lasting_tail
 from ksched.report.data.occupancy import has_served_usage, node_intervals, split_intervals, usage_intervals
 from ksched.report.data.results import Run, RunTables, once_a_run
 
@@ -59,11 +59,6 @@ def energy_options(run: RunTables) -> EnergyOptions | None:
     return validated(EnergyOptions, Document(written, "experiment.yaml: energy"))
 
 
-def energy_periods(run: Run) -> list[Period]:
-    """Return the periods of a window. Energy is a total, so that of a draw includes its warm-up and drain."""
-    return planned_periods(run) if run.is_window_of_replay else [(0, run.t_end_us)]
-
-
 def takes_time(run: Run) -> bool:
     """Return whether a run has an energy. Pods that arrive at once and never end only have a power."""
     return run.pending_time_meaningful and run.t_end_us > 0 and not run.facts.get("is_packing")
@@ -73,16 +68,17 @@ def rate_of(run: RunTables, options: EnergyOptions, name: str) -> Rate | None:
     """Return the rate ``carbon`` or ``price``: the option, or else the signal; None if there is neither."""
     written = getattr(options, name)
     if isinstance(written, tuple):
-        return hourly_rate(run.run, written)
+        return _hourly_rate(run, written)
     if written is not None:
         return constant_rate(written)
     return signal_rates(run.replay).get(name)
 
 
-def hourly_rate(run: Run, by_hour: tuple[float, ...]) -> Rate:
+def _hourly_rate(run: RunTables, by_hour: tuple[float, ...]) -> Rate:
     """Repeat the values of the hours of a day. A trace without dates begins at midnight."""
-    start = run.facts.get("start") or {"unix_us": 0, "tz": "UTC"}
-    return Rate({"": daily_series(by_hour, local_date(start["unix_us"], start["tz"]), 0, run.t_end_us)})
+    start = run.run.facts.get("start") or {"unix_us": 0, "tz": "UTC"}
+    end_us = int(measured_time(run).planned.max(initial=run.run.t_end_us))
+    return Rate({"": daily_series(by_hour, local_date(start["unix_us"], start["tz"]), 0, end_us)})
 
 
 @once_a_run
@@ -109,10 +105,10 @@ def load_intervals(replay: RunTables) -> pd.DataFrame:
     """Return the intervals of constant load, each with its node's hardware. The load of GPUs is their allocation."""
     steps = modelled_watts(replay)
     intervals = usage_intervals(replay) if steps is None and has_served_usage(replay) else node_intervals(replay)
-    intervals = intervals | {"end": np.minimum(intervals["end"], replay.run.t_end_us)}
     if steps is not None:
         intervals, rows = split_intervals(replay, intervals, steps)
         intervals |= {"watts": steps["watts"].to_numpy()[rows], "watts_if_idle": steps["idle_watts"].to_numpy()[rows]}
+    intervals = without_lasting_tail(replay, intervals)
     nodes = hardware(replay)[["node", "cpu_milli", "gpu_count", "gpu_model", *_UNKNOWN]]
     return nodes.take(intervals["row"]).reset_index(drop=True).join(pd.DataFrame(intervals))
 
@@ -136,7 +132,7 @@ def drawn_watts(held: pd.DataFrame, options: EnergyOptions, *, above_idle: bool 
     else:
         watts = _by_curves(held, options, above_idle=above_idle)
     if options.switch_off_empty:
-        watts = np.where(held["pods"].to_numpy() > 0, watts, 0.0)
+        watts = np.where(held["workload_pods"].to_numpy() > 0, watts, 0.0)
     if "down" in held:
         watts = np.where(held["down"], 0.0, watts)
     return np.asarray(watts * (options.overhead or held["pue"].to_numpy(dtype=np.float64)))

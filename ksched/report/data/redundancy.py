@@ -8,7 +8,7 @@ import numpy as np
 import pandas as pd
 
 from ksched.report.data.column_arrays import columns_of
-from ksched.report.data.counting import planned_periods, timeline_of
+from ksched.report.data.measured_time import timeline_of
 from ksched.report.data.nodes_in_use import Steps, sum_steps, workload_stays
 from ksched.report.data.results import RunTables, is_among, once_a_run
 
@@ -54,7 +54,7 @@ def final_node_share(run: RunTables) -> float:
     stays = workload_stays(replay)
     jobs = replay.job_records
     # The last pod may be placed a moment after its arrival.
-    time_us = min(max(timeline_of(replay).last_us - 1, stays["begin"].max()), planned_periods(run.run)[-1][1] - 1)
+    time_us = min(max(timeline_of(replay).last_us - 1, stays["begin"].max()), run.interval_us[1] - 1)
     is_service = is_among(stays["job"], jobs["job"][jobs["nominal_s"].isna()])
     placed = stays[is_service & (stays["begin"] <= time_us) & (stays["end"] > time_us)]
     replicas = placed.groupby(["job", "node"], observed=True).size().groupby("job", observed=True)

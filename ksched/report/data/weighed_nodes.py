@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import math
+
 import numpy as np
 import pandas as pd
 
+from ksched.common.accounting.arrays import Ints
 from ksched.question import autoscaling_of
 from ksched.report.data.column_arrays import Arrays, ColumnArrays, columns_of
 from ksched.report.data.given_cluster import is_bought
-from ksched.report.data.nodes_in_use import Steps, busy_intervals, sum_steps
+from ksched.report.data.measured_time import measured_time, stated_end_us
+from ksched.report.data.nodes_in_use import Steps, busy_intervals, mean_of, sum_steps
 from ksched.report.data.occupancy import knows_daemons
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.units import RESOURCE_UNITS
@@ -18,7 +22,10 @@ WEIGHTS = {"nodes": 1, "gpu": 1, "price": 10**9} | {name: RESOURCE_UNITS[name].s
 _COLUMNS = {"cpu": "cpu_milli", "memory": "memory_b", "gpu": "gpu_count"}
 _PROPERTIES = ["pool", *_COLUMNS.values(), "price"]
 Periods = Arrays | pd.DataFrame
-"""Periods of nodes: the columns ``begin`` and ``end``, and the properties of the node."""
+"""Periods of nodes: the columns ``begin`` and ``end``, and the properties of the node.
+
+Those of provisioned nodes also have ``kept_until``: no policy can remove such a node before that time.
+"""
 
 
 def described_nodes(replay: RunTables) -> pd.DataFrame:
@@ -67,11 +74,38 @@ def in_use(replay: RunTables) -> Arrays | None:
     return properties | {"begin": busy["begin"], "end": busy["end"]}
 
 
-def fixed_nodes(replay: RunTables) -> pd.DataFrame:
+def _fixed_nodes(replay: RunTables) -> pd.DataFrame:
     """List the periods of the nodes that belong to no node group."""
     nodes = described_nodes(replay)[~is_bought(replay)]
     ends = nodes["t_remove_us"].fillna(replay.run.t_end_us + 1)
-    return nodes[_PROPERTIES].assign(begin=nodes["t_add_us"].fillna(0), end=ends)
+    return nodes[_PROPERTIES].assign(begin=nodes["t_add_us"].fillna(0), end=ends, kept_until=ends)
+
+
+def is_in_minimum(replay: RunTables, groups: pd.Series[str]) -> pd.Series[bool]:
+    """Mark as many of each group's first machines as its minimum. Without an autoscaler, that is all of them."""
+    options = autoscaling_of(replay.run.config)
+    names = groups.astype(str)
+    if not (options.get("scaler") or options.get("recorded")):
+        return names.notna()
+    minima = {name: group.get("min", 0) for name, group in options.get("groups", {}).items()}
+    if (derived := replay.optional("recorded_groups")) is not None:
+        minima |= dict(zip(derived["group"].tolist(), derived["min"].tolist(), strict=True))
+    return names.groupby(names).cumcount() < names.map(minima).fillna(0)
+
+
+def leaving_machines(replay: RunTables) -> pd.Series[str]:
+    """Name the machines that a run ends with, but that would not stay until a later, stated end: the idle surplus."""
+    costs = replay.optional("node_costs")
+    if costs is None:
+        return pd.Series([], dtype=str)
+    final = costs[costs["t_to_us"] >= replay.run.t_end_us]
+    if (stated_end_us(replay.run) or 0) <= replay.run.t_end_us:
+        return final["node"].head(0)
+    busy = busy_intervals(replay)
+    is_busy = final["node"].isin(replay.nodes["node"].take(busy["row"][busy["end"] > replay.run.t_end_us]))
+    idle_last = pd.concat([final[is_busy], final[~is_busy]])
+    stays = is_in_minimum(replay, idle_last["group"]) | is_busy
+    return final["node"][~stays]
 
 
 @once_a_run
@@ -82,14 +116,17 @@ def provisioned(replay: RunTables) -> pd.DataFrame | None:
         return None
     nodes = described_nodes(replay)
     last_us = replay.run.t_end_us + 1
-    own = fixed_nodes(replay)
+    own = _fixed_nodes(replay)
     # A machine is paid for from its order, even if it never joins. It then has the size of its group's first.
     sizes = nodes.drop_duplicates("node").set_index("node")[list(_COLUMNS.values())]
     sizes = sizes.reindex(costs["node"].astype(str)).reset_index(drop=True)
     pools = costs["group"].astype(str).to_numpy()
     bought = sizes.fillna(sizes.groupby(pools).transform("first")).fillna(0).assign(pool=pools)
-    ends = costs["t_to_us"].mask(costs["t_to_us"] >= replay.run.t_end_us, last_us)
+    stays = (costs["t_to_us"] >= replay.run.t_end_us) & ~costs["node"].isin(leaving_machines(replay))
+    ends = costs["t_to_us"].mask(stays, last_us)
     times = {"begin": costs["t_from_us"].to_numpy(), "end": ends.to_numpy()}
+    # The first machines of a minimum stand for their replacements too.
+    times["kept_until"] = np.where(is_in_minimum(replay, costs["group"]), last_us, times["begin"])
     bought = bought.assign(price=costs["price_per_hour"].to_numpy(), **times)
     return pd.concat([own, bought], ignore_index=True) if len(own) else bought
 
@@ -110,6 +147,14 @@ def recorded(replay: RunTables, is_in_use: bool) -> pd.DataFrame | None:
 
 def weighed(periods: Periods, weight: str) -> Steps | None:
     """Sum one of :data:`WEIGHTS` over time, in its integer steps; None if a node lacks it."""
+    amounts = _amounts(periods, weight)
+    if amounts is None:
+        return None
+    begins, ends = (np.asarray(periods[name], dtype=np.int64) for name in ("begin", "end"))
+    return sum_steps(begins, ends, amounts)
+
+
+def _amounts(periods: Periods, weight: str) -> Ints | None:
     amounts = np.ones(len(periods["begin"]))
     if weight == "price":
         amounts = np.asarray(periods["price"], dtype=np.float64) * WEIGHTS[weight]
@@ -117,5 +162,26 @@ def weighed(periods: Periods, weight: str) -> Steps | None:
             return None
     elif weight in _COLUMNS:
         amounts = np.nan_to_num(np.asarray(periods[_COLUMNS[weight]], dtype=np.float64))
-    begins, ends = (np.asarray(periods[name], dtype=np.int64) for name in ("begin", "end"))
-    return sum_steps(begins, ends, np.rint(amounts).astype(np.int64))
+    return np.rint(amounts).astype(np.int64)
+
+
+def mean_weight(run: RunTables, periods: Periods | None, weight: str) -> float:
+    """Average the sum of a weight over some periods of nodes; NaN without periods, or if a node lacks the weight."""
+    steps = None if periods is None else weighed(periods, weight)
+    if periods is None or steps is None:
+        return math.nan
+    return mean_of(run, steps, _unplanned(run, periods, weight)) / WEIGHTS[weight]
+
+
+def _unplanned(run: RunTables, periods: Periods, weight: str) -> int:
+    """Sum a weight over the time outside the planned one, for the nodes that no policy can remove."""
+    if "kept_until" not in periods:
+        return 0
+    amounts = _amounts(periods, weight)
+    assert amounts is not None
+    time = measured_time(run)
+    begins_us = np.asarray(periods["begin"], dtype=np.float64)
+    ends_us = np.asarray(periods["kept_until"], dtype=np.float64)
+    ends_us = np.where(ends_us > run.run.t_end_us, np.inf, ends_us)
+    excess_us = time.within(begins_us, ends_us) - time.within_plan(begins_us, ends_us)
+    return int(np.rint(excess_us).astype(np.int64).astype(object) @ amounts.astype(object))

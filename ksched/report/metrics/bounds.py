@@ -9,14 +9,14 @@ import pandas as pd
 
 from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Ints
-from ksched.report.data.billing import billed_mean, billed_periods
 from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.counting import arrivals_us
 from ksched.report.data.job_classes import Floats, fastest_seconds, seconds
-from ksched.report.data.nodes_in_use import sum_steps, workload_stays
+from ksched.report.data.measured_time import measured_time
+from ksched.report.data.nodes_in_use import mean_of, sum_steps, workload_stays
 from ksched.report.data.occupancy import REQUEST, node_capacity
 from ksched.report.data.results import RunTables, last_attempts, once_a_run
-from ksched.report.data.weighed_nodes import WEIGHTS, fixed_nodes, provisioned
+from ksched.report.data.weighed_nodes import mean_weight, provisioned
 from ksched.report.metrics.registry import Bound, Function
 
 
@@ -95,32 +95,31 @@ def _fewest_nodes(capacities: dict[str, Floats], demands: dict[str, float]) -> f
 
 
 def _least_cost(run: RunTables) -> float:
-    """Return the hourly price of the fixed nodes, and of the cheapest offerings that hold the rest of the mean demand.
+    """Return the hourly price of the nodes that stay, and of the cheapest offerings that hold the rest of the demand.
 
     A run's mean number of machines of each offering is one such mix, so it cannot cost less.
     """
     offerings = run.replay.optional("offerings")
     paid = provisioned(run.replay)
-    if offerings is None or paid is None or not billed_periods(run):
+    if offerings is None or paid is None or measured_time(run).is_instant:
         return math.nan
-    fixed = fixed_nodes(run.replay)
+    kept = paid.assign(end=paid["kept_until"])
     stays = workload_stays(run.replay)
 
     def mean(periods: pd.DataFrame, amounts: Ints) -> float:
         begins = periods["begin"].to_numpy(dtype=np.int64)
         ends = periods["end"].to_numpy(dtype=np.int64)
-        return billed_mean(run, sum_steps(begins, ends, amounts))
+        return mean_of(run, sum_steps(begins, ends, amounts))
 
     shares = []
     for resource, column in REQUEST.items():
         # The pods of a node that has crashed and left may still be placed.
         demand = min(mean(stays, stays[column].to_numpy()), mean(paid, node_capacity(paid, resource)))
-        lacking = demand - mean(fixed, node_capacity(fixed, resource))
+        lacking = demand - mean(kept, node_capacity(kept, resource))
         sizes = node_capacity(offerings, resource)
         if lacking > 0 and sizes.any():
             shares.append(sizes / lacking)
-    prices = np.rint(fixed["price"].to_numpy() * WEIGHTS["price"]).astype(np.int64)
-    return mean(fixed, prices) / WEIGHTS["price"] + _cheapest_mix(offerings["price_per_hour"].to_numpy(), shares)
+    return mean_weight(run, kept, "price") + _cheapest_mix(offerings["price_per_hour"].to_numpy(), shares)
 
 
 def _cheapest_mix(prices: Floats, shares: list[Floats]) -> float:

@@ -10,26 +10,26 @@ import numpy as np
 import pandas as pd
 
 from ksched.question import TopicName
-from ksched.report.data.billing import billed_mean
 from ksched.report.data.column_arrays import columns_of, select_rows
-from ksched.report.data.nodes_in_use import mean_and_peak
-from ksched.report.data.results import RunTables
+from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.data.weighed_nodes import (
-    WEIGHTS,
     Periods,
     described_columns,
     has_prices,
     in_use,
+    mean_weight,
     provisioned,
     recorded,
-    weighed,
 )
 from ksched.report.metrics import bounds
 from ksched.report.metrics.needs import NODE_GROUPS, Need
 from ksched.report.metrics.registry import Function, Metric
+from ksched.report.metrics.totals import total_of
 from ksched.units import RESOURCE_UNITS
 
 _UNITS = {name: RESOURCE_UNITS[name].name for name in ("cpu", "memory", "gpu")}
+_TIMES = ("begin", "end", "kept_until")
+_HOURS = {"cpu": "core-h", "memory": "GiB-h", "gpu": "GPU-h"}
 _PRICES = Need(
     "a price for every node",
     "give --price, the key `prices`, or a column `price` in the node table",
@@ -47,30 +47,25 @@ class _Nodes(NamedTuple):
     replayed: Callable[[RunTables], Periods | None]
     is_in_use: bool
 
-    def average(self, run: RunTables, periods: Periods | None, weight: str) -> float:
-        return time_average(run, periods, weight, is_billed=not self.is_in_use)
-
 
 _IN_USE = _Nodes("in_use", "in use", "placement", (), in_use, True)
 _PROVISIONED = _Nodes("provisioned", "provisioned", "cost", (NODE_GROUPS,), provisioned, False)
 
 
-def time_average(run: RunTables, periods: Periods | None, weight: str, *, is_billed: bool = False) -> float:
-    """Average the sum of a weight over some periods of nodes; NaN without periods, or if a node lacks the weight."""
-    steps = None if periods is None else weighed(periods, weight)
-    if steps is None:
-        return math.nan
-    mean = billed_mean(run, steps) if is_billed else mean_and_peak(run, steps)[0]
-    return mean / WEIGHTS[weight]
+_Measure = Callable[[_Nodes, RunTables, Periods | None], float | Mapping[str, float]]
 
 
-def _functions(
-    nodes: _Nodes, measure: Callable[[_Nodes, RunTables, Periods | None], float | Mapping[str, float]]
-) -> tuple[Function, Function]:
+@once_a_run
+def _of_replay(run: RunTables, nodes: _Nodes, measure: _Measure) -> float | Mapping[str, float]:
+    """Measure a mean once, since its total needs it too."""
+    return measure(nodes, run, nodes.replayed(run.replay))
+
+
+def _functions(nodes: _Nodes, measure: _Measure) -> tuple[Function, Function]:
     """Return the functions that apply a measure to a replay and to the record."""
 
     def of_replay(run: RunTables) -> float | Mapping[str, float]:
-        return measure(nodes, run, nodes.replayed(run.replay))
+        return _of_replay(run, nodes, measure)
 
     def of_record(run: RunTables) -> float | Mapping[str, float]:
         return measure(nodes, run, recorded(run.replay, nodes.is_in_use))
@@ -79,15 +74,15 @@ def _functions(
 
 
 def _number(nodes: _Nodes, run: RunTables, periods: Periods | None) -> float:
-    return nodes.average(run, periods, "nodes")
+    return mean_weight(run, periods, "nodes")
 
 
 def _price(nodes: _Nodes, run: RunTables, periods: Periods | None) -> float:
-    return nodes.average(run, periods, "price") if has_prices(run.replay) else math.nan
+    return mean_weight(run, periods, "price") if has_prices(run.replay) else math.nan
 
 
 def _by_resource(nodes: _Nodes, run: RunTables, periods: Periods | None) -> Mapping[str, float]:
-    return {} if periods is None else {name: nodes.average(run, periods, name) for name in run.resources}
+    return {} if periods is None else {name: mean_weight(run, periods, name) for name in run.resources}
 
 
 def _by_pool(nodes: _Nodes, run: RunTables, periods: Periods | None) -> Mapping[str, float]:
@@ -95,11 +90,11 @@ def _by_pool(nodes: _Nodes, run: RunTables, periods: Periods | None) -> Mapping[
         return {}
     pools = np.array(periods["pool"], dtype=object)
     pools[pd.isna(pools)] = None  # pandas' NA cannot be compared
-    times = {name: np.asarray(periods[name], dtype=np.int64) for name in ("begin", "end")}
+    times = {name: np.asarray(periods[name], dtype=np.int64) for name in _TIMES if name in periods}
     averages = {}
     for pool in dict.fromkeys([*described_columns(run.replay)["pool"], *pd.unique(pools)]):
         if pd.notna(pool):
-            averages[str(pool)] = nodes.average(run, select_rows(times, pools == pool), "nodes")
+            averages[str(pool)] = mean_weight(run, select_rows(times, pools == pool), "nodes")
     return averages
 
 
@@ -114,7 +109,8 @@ def _metrics(nodes: _Nodes, which: str) -> list[Metric]:
         "",
         function=function,
         recorded=of_record,
-        meaning=f"Time-averaged cores, GiB of memory and GPUs of {which}.",
+        meaning=f"Cores, GiB of memory and GPUs of {which}, averaged in the same way.",
+        total=f"capacity_hours_{nodes.key}",
         term=f"{{part}} capacity {nodes.adjective}",
         parts=tuple(_UNITS),
         part_units=_UNITS,
@@ -129,7 +125,8 @@ def _metrics(nodes: _Nodes, which: str) -> list[Metric]:
         "money",
         function=function,
         recorded=of_record,
-        meaning=f"Time-averaged hourly price of {which}, in the currency of the prices.",
+        meaning=f"Hourly price of {which}, averaged in the same way, in the currency of the prices.",
+        total=f"total_cost_{nodes.key}",
         term=f"hourly cost of nodes {nodes.adjective}",
         parts=(),
         beside=(count, f"{capacity.name}.cpu", f"{capacity.name}.memory"),
@@ -146,35 +143,43 @@ def _metrics(nodes: _Nodes, which: str) -> list[Metric]:
         function,
         parts_default=0.0,
         recorded=of_record,
-        meaning=f"Time-averaged number of {which}, by pool.",
+        meaning=f"Number of {which}, averaged in the same way, by pool.",
+        total=f"node_hours_{nodes.key}_by_pool",
         term=f"nodes {nodes.adjective} (pool {{part}})",
         covers="arrivals",
         needs=nodes.needs,
     )
-    return [capacity, cost, by_pool]
+    return [
+        capacity,
+        cost,
+        by_pool,
+        total_of(capacity, f"Capacity-hours {nodes.adjective}", f"{{part}} hours {nodes.adjective}", "", _HOURS),
+        total_of(cost, f"Total cost {nodes.adjective}", f"cost of nodes {nodes.adjective}", "money"),
+        total_of(by_pool, f"Node-hours {nodes.adjective} by pool", f"node-hours {nodes.adjective} (pool {{part}})"),
+    ]
 
 
 _count, _recorded_count = _functions(_PROVISIONED, _number)
-_PAID = "the nodes that are paid for, from their order to their release, in the window of `nodes_in_use_mean`"
-_BATCH = (
-    "If most jobs run mainly after the last arrival, or some depend on others, this is the total of the whole run, "
-    "divided by the time that the jobs would take without waits."
+_NODES_PROVISIONED = Metric(
+    "nodes_provisioned",
+    "Nodes provisioned",
+    "nodes",
+    "lower",
+    _count,
+    recorded=_recorded_count,
+    meaning="Number of the nodes that are paid for, from their order to their release, averaged like "
+    "`nodes_in_use_mean`. Unless a time is stated, fixed nodes and a group's minimum count for the planned time. "
+    "Requires node groups.",
+    parts=(),
+    covers="arrivals",
+    topic="cost",
+    tested_by="separate_periods",
+    needs=_PROVISIONED.needs,
+    total="node_hours_provisioned",
 )
 CAPACITY = (
-    *_metrics(_IN_USE, "the nodes in use, which `nodes_in_use_mean` counts"),
-    Metric(
-        "nodes_provisioned",
-        "Nodes provisioned",
-        "nodes",
-        "lower",
-        _count,
-        recorded=_recorded_count,
-        meaning=f"Time-averaged number of {_PAID}. {_BATCH} Requires node groups.",
-        parts=(),
-        covers="arrivals",
-        topic="cost",
-        tested_by="separate_periods",
-        needs=_PROVISIONED.needs,
-    ),
+    *_metrics(_IN_USE, "the nodes that `nodes_in_use_mean` counts"),
+    _NODES_PROVISIONED,
+    total_of(_NODES_PROVISIONED, "Node-hours provisioned", "node-hours provisioned"),
     *_metrics(_PROVISIONED, "the nodes that `nodes_provisioned` counts"),
 )

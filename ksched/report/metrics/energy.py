@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 
 import numpy as np
+import pandas as pd
 
 from ksched.common.power import EnergyOptions
-from ksched.common.signals import CARBON, PRICE
+from ksched.common.signals import CARBON, PRICE, Series
 from ksched.report.data import power
-from ksched.report.data.occupancy import has_served_usage
-from ksched.report.data.power import Rate, energy_options, takes_time
+from ksched.report.data.measured_time import measured_time
+from ksched.report.data.power import Floats, Rate, energy_options, takes_time
 from ksched.report.data.results import RunTables
+from ksched.report.data.weighed_nodes import is_in_minimum, leaving_machines
 from ksched.report.metrics.needs import TIMED, Need, Setting, energy_need
 from ksched.report.metrics.registry import metric
 from ksched.units import US_PER_HOUR
@@ -41,33 +44,56 @@ _OF_CARBON = (*_OF_ENERGY, energy_need(CARBON, "300"))
 def kilowatt_hours(
     run: RunTables, options: EnergyOptions, rate: Rate | None = None, *, above_idle: bool = False
 ) -> float:
-    """Integrate the power of all nodes over the run or its window, weighted by a ``rate``."""
-    periods = power.energy_periods(run.run)
-    intervals = power.load_intervals(run.replay)
-    intervals = intervals[(intervals["end"] > periods[0][0]) & (intervals["begin"] < periods[-1][1])]
+    """Integrate the power of all nodes over the measured time, weighted by a ``rate``."""
+    time = measured_time(run)
+    if time.is_instant:  # pods that never end have drawn power since they started
+        time = time._replace(periods=[(0, run.run.t_end_us)], planned=np.array([[0.0, run.run.t_end_us]]))
+    rate = rate or power.constant_rate(1)
+    intervals = _lasting(run, power.load_intervals(run.replay))
+    intervals = intervals[intervals["end"] > time.periods[0][0]]
     watts = power.drawn_watts(intervals, options, above_idle=above_idle)
+    total = _integral(time.within, intervals, watts, rate)
+
+    if time.is_open and not (above_idle or options.switch_off_empty):
+        # No policy can save this power, so it counts for the planned time instead.
+        kept = _of_kept_nodes(run, intervals)
+        idle_watts = power.drawn_watts(kept, options) - power.drawn_watts(kept, options, above_idle=True)
+        total += _integral(time.within_plan, kept, idle_watts, rate) - _integral(time.within, kept, idle_watts, rate)
+    return total / US_PER_HOUR / 1000
+
+
+def _lasting(run: RunTables, intervals: pd.DataFrame) -> pd.DataFrame:
+    """Let the final state of each node hold for the rest of the measured time."""
+    stays = (intervals["end"] > run.run.t_end_us) & ~intervals["node"].isin(leaving_machines(run.replay))
+    return intervals.assign(end=np.where(stays, np.inf, intervals["end"]))
+
+
+def _of_kept_nodes(run: RunTables, intervals: pd.DataFrame) -> pd.DataFrame:
+    """Select the intervals of the fixed nodes, and add one for each machine of a group's minimum."""
+    costs = run.replay.optional("node_costs")
+    if costs is None:
+        return intervals
+    is_bought = intervals["node"].isin(costs["node"])
+    is_kept = intervals["node"].isin(costs["node"][is_in_minimum(run.replay, costs["group"])])
+    minimum = intervals[is_kept].drop_duplicates("node").assign(end=np.inf)
+    return pd.concat([intervals[~is_bought], minimum])
+
+
+def _integral(
+    within: Callable[[Floats, Floats, Series], Floats], intervals: pd.DataFrame, watts: Floats, rate: Rate
+) -> float:
     begins_us = intervals["begin"].to_numpy()
     ends_us = intervals["end"].to_numpy()
     total = 0.0
-    for series, rows in (rate or power.constant_rate(1)).groups(intervals):
-        for period in periods:
-            weights = series.integral(begins_us[rows].clip(*period), ends_us[rows].clip(*period))
-            total += float((watts[rows] * weights).sum())
-    return total / US_PER_HOUR / 1000
+    for series, rows in rate.groups(intervals):
+        total += float(watts[rows] @ within(begins_us[rows], ends_us[rows], series))
+    return total
 
 
 def final_watts(run: RunTables, options: EnergyOptions) -> float:
     """Return the power of all nodes at the end of the run."""
-    nodes = power.hardware(run)
-    nodes = nodes[nodes["t_remove_us"].isna()]
-    held = nodes.assign(cpu=nodes["final_cpu_milli"], gpu=nodes["final_gpu_milli"], pods=nodes["final_pods"])
-    if (steps := power.modelled_watts(run)) is not None:
-        last = steps[steps["t_us"] <= run.run.t_end_us].groupby("node", observed=True)["watts"].last()
-        held = held.assign(watts=last.reindex(held["node"].tolist()).to_numpy())
-    elif has_served_usage(run):
-        used = run.run.table("node_load").groupby("node")["cpu_milli"].last()
-        held = held.assign(cpu=used.reindex(held["node"].tolist(), fill_value=0).to_numpy(dtype=np.int64))
-    return float(power.drawn_watts(held, options).sum())
+    intervals = power.load_intervals(run.replay)
+    return float(power.drawn_watts(intervals[intervals["end"] > run.run.t_end_us], options).sum())
 
 
 def _total(run: RunTables, signal: str = "", *, above_idle: bool = False) -> float:
@@ -83,7 +109,8 @@ def _total(run: RunTables, signal: str = "", *, above_idle: bool = False) -> flo
 
 @metric("energy", title="Energy", unit="kWh", better="lower", covers="total", needs=_OF_ENERGY)
 def energy(run: RunTables) -> float:
-    """Energy of all nodes until the run's last job has ended, from their watts, published curves or `energy.model`.
+    """Energy of the nodes while they have pods, from their watts, published curves or `energy.model`. Under
+    `switch_off_empty: false`, idle power counts for the stated or planned time.
     CPU load is the served usage where `usage` is replayed, and otherwise the requests."""
     return _total(run)
 
@@ -152,4 +179,4 @@ def power_final(run: RunTables) -> float:
 
 _TOTALS = (energy, job_energy, energy_price, carbon, job_carbon)
 ENERGY = (*_TOTALS, power_final)
-SUMS_OF_POWER = tuple(one.name for one in _TOTALS)
+WITH_IDLE_POWER = tuple(one.name for one in (energy, energy_price, carbon, power_final))

@@ -9,9 +9,9 @@ import pandas as pd
 
 from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Bools, Ints
-from ksched.report.data.billing import billed_periods
 from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.job_classes import is_daemon
+from ksched.report.data.measured_time import measured_time
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.metrics.needs import TIMED
 from ksched.report.metrics.registry import metric
@@ -44,12 +44,12 @@ def moved_pods(run: RunTables) -> float:
 
 @metric("moved_pods_in_window", title="Moved pods in the measured time", unit="pods", better="lower", needs=(TIMED,))
 def moved_pods_in_window(run: RunTables) -> float:
-    """Moved pods that left their node in the time that `nodes_in_use_mean` covers, or with node groups
-    `nodes_provisioned`."""
+    """Moved pods that left their node in the stated time; all of them if no time is stated."""
     if not run.run.pending_time_meaningful:
         return math.nan
     times_us = _move_times_us(run.replay)
-    periods = billed_periods(run) or run.periods_us
+    time = measured_time(run)
+    periods = [(0, run.run.t_end_us + 1)] if time.is_instant else time.periods
     return float(sum(((begin <= times_us) & (times_us < end)).sum() for begin, end in periods))
 
 

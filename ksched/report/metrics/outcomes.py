@@ -13,8 +13,9 @@ import numpy.typing as npt
 from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Floats, Ints
 from ksched.report.data.column_arrays import ColumnArrays, columns_of
-from ksched.report.data.counting import arrivals_us, durations_us, state_periods
-from ksched.report.data.occupancy import state_series
+from ksched.report.data.counting import arrivals_us, durations_us
+from ksched.report.data.measured_time import weights_by_load
+from ksched.report.data.occupancy import cluster_states, state_series
 from ksched.report.data.queueing import has_queued
 from ksched.report.data.results import RunTables, last_attempts, once_a_run
 from ksched.report.metrics import bounds
@@ -253,9 +254,14 @@ def makespan(run: RunTables) -> float:
 # --- the cluster --------------------------------------------------------------------------------------------------
 
 
-def _durations(run: RunTables, column: str, times: Ints) -> Floats:
-    """Return how long each state lasts. Utilisation is a share of the run's own length by definition."""
-    return durations_us(run.periods_us if column.startswith("allocated") else state_periods(run), times)
+def _weights(run: RunTables, column: str, times: Ints) -> Floats:
+    """Weigh each state by the requests that run in it. Utilisation is a share of the run's own length instead."""
+    kind, _, resource = column.partition("_")
+    if kind == "allocated":
+        return durations_us(run.periods_us, times)
+    exact = cluster_states(run.replay)
+    loads = exact.get(f"load_{resource}", np.ones(len(exact["t_us"])))  # that of disks is only sampled
+    return weights_by_load(run, times, exact["t_us"], loads)
 
 
 def _final(run: RunTables, column: str) -> float:
@@ -265,7 +271,7 @@ def _final(run: RunTables, column: str) -> float:
 def _peak(run: RunTables, column: str) -> float:
     times, values = state_series(run, column)
     if run.run.replicate and run.run.pending_time_meaningful:
-        values = values[_durations(run, column, times) > 0]
+        values = values[durations_us(run.periods_us, times) > 0]
     return float(np.fmax.reduce(values, initial=math.nan))
 
 
@@ -276,7 +282,7 @@ def weighted_mean(run: RunTables, column: str) -> float:
     if not len(times):
         return math.nan
     if run.run.pending_time_meaningful:
-        weights = _durations(run, column, times)
+        weights = _weights(run, column, times)
     else:
         weights = np.diff(columns_of(run, "samples").floats("arrived_pods"), prepend=0.0)
     kept = np.isfinite(values)
@@ -320,7 +326,7 @@ def _of_states(name: str, statistic: str) -> Metric:
 
     meaning = f"{when} {meaning}."
     if statistic == "mean" and better != "none":
-        meaning += " The time is that of `nodes_in_use_mean`."
+        meaning += " Each moment of a timed replay is weighted by the running requests."
     if statistic != "final":
         meaning += " Estimated from samples." if name == "stranded" else " Exact in timed replays, otherwise sampled."
     parts = (*_RESOURCES, "disk") if name == "stranded" else _RESOURCES

@@ -6,6 +6,7 @@ tests/benchmarks/separate_period_rates.py measures the error rate of those that 
 from __future__ import annotations
 
 import math
+from dataclasses import replace
 
 import numpy as np
 
@@ -13,13 +14,13 @@ from ksched.common.accounting.arrays import Ints
 from ksched.report.data.column_arrays import Arrays, columns_of
 from ksched.report.data.given_cluster import has_only_autoscaler_taints, untolerated_counts
 from ksched.report.data.job_classes import is_daemon
-from ksched.report.data.nodes_in_use import busy_intervals, fewest_nodes, mean_and_peak, nodes_in_use, sum_steps
+from ksched.report.data.nodes_in_use import busy_intervals, fewest_nodes, mean_of, nodes_in_use, peak_of, sum_steps
 from ksched.report.data.occupancy import REQUEST, knows_daemons, node_capacity
 from ksched.report.data.results import RunTables
-from ksched.report.data.weighed_nodes import recorded
-from ksched.report.metrics.capacity import time_average
+from ksched.report.data.weighed_nodes import mean_weight, recorded
 from ksched.report.metrics.needs import trace_need
 from ksched.report.metrics.registry import Bound, metric
+from ksched.report.metrics.totals import total_of
 
 _PREFERRED_AFFINITY = trace_need(
     "pods with a preferred node affinity",
@@ -33,16 +34,6 @@ _SOFT_TAINTS = trace_need(
 )
 
 
-def _fewest(run: RunTables) -> tuple[float, float]:
-    return mean_and_peak(run, fewest_nodes(run.replay))
-
-
-def _in_use(run: RunTables) -> tuple[float, float]:
-    if not knows_daemons(run):
-        return math.nan, math.nan
-    return mean_and_peak(run, nodes_in_use(run.replay))
-
-
 @metric(
     "nodes_in_use_mean",
     title="Nodes in use, mean",
@@ -53,15 +44,20 @@ def _in_use(run: RunTables) -> tuple[float, float]:
     topic="placement",
     tested_by="separate_periods",
     beside=("nodes_in_use_max", "packing_density.{resource}"),
-    bound=Bound("the demand at each moment, rounded up to whole nodes", lambda run: _fewest(run)[0]),
-    recorded=lambda run: time_average(run, recorded(run.replay, True), "nodes"),
+    bound=Bound(
+        "the demand at each moment, rounded up to whole nodes", lambda run: mean_of(run, fewest_nodes(run.replay))
+    ),
+    recorded=lambda run: mean_weight(run, recorded(run.replay, True), "nodes"),
 )
-def nodes_in_use_mean(run: RunTables) -> float:
-    """Time-averaged number of nodes with a pod other than a DaemonSet's or a static one, from the first pod's arrival
-    to the last, or over all of a cluster's history. If most pods run mainly after the last arrival, the window lasts
-    until all would have ended without waits, or until the horizon. A crashed node does not count. This is the peak
-    instead if the replay has no times, or if it has no horizon and all pods arrive within an hour and never end."""
-    return _in_use(run)[0]
+def _nodes_in_use_mean(run: RunTables) -> float:
+    """Hours in which nodes have a pod other than a DaemonSet's or a static one, divided by the stated time, or else by
+    the planned time. With long queues, it can exceed the size of the cluster. A crashed node does not count. It is the
+    peak in a replay without times, and the final number if pods arrive within an hour and never end."""
+    return mean_of(run, nodes_in_use(run.replay)) if knows_daemons(run) else math.nan
+
+
+nodes_in_use_mean = replace(_nodes_in_use_mean, total="node_hours_in_use")
+node_hours_in_use = total_of(nodes_in_use_mean, "Node-hours in use", "node-hours")
 
 
 @metric(
@@ -72,11 +68,11 @@ def nodes_in_use_mean(run: RunTables) -> float:
     covers="arrivals",
     term="nodes in use at the peak",
     topic="placement",
-    bound=Bound("the peak demand, rounded up to whole nodes", lambda run: _fewest(run)[1]),
+    bound=Bound("the peak demand, rounded up to whole nodes", lambda run: peak_of(run, fewest_nodes(run.replay))),
 )
 def nodes_in_use_max(run: RunTables) -> float:
-    """Highest number of nodes in use in the window of ``nodes_in_use_mean``."""
-    return _in_use(run)[1]
+    """Highest number of nodes in use in the measured time."""
+    return peak_of(run, nodes_in_use(run.replay)) if knows_daemons(run) else math.nan
 
 
 @metric(
@@ -92,8 +88,8 @@ def nodes_in_use_max(run: RunTables) -> float:
     beside=("nodes_in_use_mean",),
 )
 def packing_density(run: RunTables) -> dict[str, float]:
-    """The requests on the nodes in use, as a share of these nodes' capacity. Both are averaged over the window of
-    `nodes_in_use_mean`."""
+    """The requests on the nodes in use, as a share of these nodes' capacity. Both are summed over the measured
+    time."""
     if not knows_daemons(run):
         return {}
     busy = busy_intervals(run.replay)
@@ -106,7 +102,7 @@ def packing_density(run: RunTables) -> dict[str, float]:
 
 
 def _mean_amount(run: RunTables, intervals: Arrays, amounts: Ints) -> float:
-    return mean_and_peak(run, sum_steps(intervals["begin"], intervals["end"], amounts))[0]
+    return mean_of(run, sum_steps(intervals["begin"], intervals["end"], amounts))
 
 
 @metric(
@@ -153,4 +149,11 @@ def untolerated_taints(run: RunTables) -> float:
     return 100 * float((counts > 0).mean()) if len(counts) else math.nan
 
 
-PLACEMENT = (nodes_in_use_mean, nodes_in_use_max, packing_density, preferences_met, untolerated_taints)
+PLACEMENT = (
+    nodes_in_use_mean,
+    node_hours_in_use,
+    nodes_in_use_max,
+    packing_density,
+    preferences_met,
+    untolerated_taints,
+)

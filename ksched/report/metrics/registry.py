@@ -100,6 +100,7 @@ class Metric:
         function: The function that computes it.
         meaning: That function's docstring, as one paragraph.
         part_units: The unit of each part, if the parts differ in their units.
+        total: For a built-in mean of nodes, the metric with its total. A summary shows that unless a time is stated.
 
     Examples:
         >>> run = ksched.report.RunTables(ksched.open_results("results/example").finished[0])
@@ -129,6 +130,7 @@ class Metric:
     part_units: Mapping[str, str] = field(default_factory=dict, repr=False, hash=False)
     allowance: Callable[[RunTables], float] | None = field(default=None, repr=False)
     by_service: Callable[[RunTables], Mapping[str, float]] | None = field(default=None, repr=False)
+    total: str = field(default="", repr=False)
 
     def __post_init__(self) -> None:
         for name, kind in {"covers": Covers, "better": Better, "topic": TopicName, "tested_by": Replicates}.items():
@@ -269,8 +271,8 @@ def metric(
         whole_jobs: Whether to compare only jobs whose every replica has that time. ``common`` may then also be a
             column of ``jobs``.
         parts: All parts that the function can return. A request for another one is then refused before any run.
-        covers: What the value describes: "jobs", or the state of the cluster as a mean or peak over the "run" or over
-            the time of "arrivals", or as a "total" over the run. A gain in the last three has a limit on slowdown.
+        covers: What the value describes: "jobs"; the state of the cluster as a mean or peak over the "run"; the nodes
+            that the "arrivals" need; or another "total". A gain in the last three has a limit on slowdown.
         term: Its name in a sentence, in which ``{part}`` stands for the part. By default it is made from the title.
         topic: The metric's category, which selects the baseline, the usual rival and the main figure: "waits",
             "fill", "placement" (nodes in use), "preferences", "cost", "snapshot", "overload" or "other".

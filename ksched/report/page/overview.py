@@ -14,10 +14,10 @@ from ksched.common.significance import SIGNIFICANT
 from ksched.report.analysis.comparison import Comparison, has_reason
 from ksched.report.analysis.diagnosis import WorkloadProfile, is_synthetic, seed_variation
 from ksched.report.analysis.reasons import Reason
-from ksched.report.answer.assumptions import energy_period
+from ksched.report.answer.assumptions import idle_power
 from ksched.report.answer.differences import VERDICTS
 from ksched.report.answer.record import MetricColumn
-from ksched.report.answer.sentences import energy_period_sentence
+from ksched.report.answer.sentences import IDLE_POWER
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import listed, scale
 from ksched.report.views.series import empty_fragmentation
@@ -186,8 +186,8 @@ def table_notes(comparison: Comparison, columns: Sequence[MetricColumn]) -> list
 def metric_notes(comparison: Comparison, columns: Sequence[MetricColumn]) -> list[str]:
     """Explain those metrics of a table that are easily misread."""
     notes = _percentile_note(comparison, columns)
-    if summed := energy_period(comparison, columns):
-        notes.append(energy_period_sentence(summed))
+    if idle := idle_power(comparison, columns):
+        notes.append(IDLE_POWER[idle])
     for column in columns:
         if column.metric == "makespan":
             if any(math.isnan(comparison.mean(*cell, "makespan")) for cell in comparison.cells):

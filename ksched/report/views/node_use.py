@@ -21,9 +21,9 @@ import pandas as pd
 from ksched.common import nouns
 from ksched.common.accounting import states
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.data.billing import window_end_us
 from ksched.report.data.column_arrays import Arrays
 from ksched.report.data.job_classes import Floats, end_seconds, positions, seconds
+from ksched.report.data.measured_time import stated_end_us
 from ksched.report.data.occupancy import REQUEST, node_capacity, node_intervals
 from ksched.report.data.results import Run, RunTables
 from ksched.report.data.weighed_nodes import described_nodes
@@ -101,8 +101,8 @@ def node_use(comparison: Comparison, workload: str, resource: str, balanced: Int
     timed = first.run.pending_time_meaningful
     ends = [_end(one, resource, timed) for one in tables.values()]
     end = max(ends) if timed else min(ends)
-    if not (balanced and timed) and "nodes" in comparison.question.topic.figures:
-        end = window_end_us(first.replay) / 1e6 or end
+    if timed and not balanced and (stated_us := stated_end_us(first.replay.run)):
+        end = stated_us / 1e6
     if not end > 0:
         return None
 

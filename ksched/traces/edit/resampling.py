@@ -16,6 +16,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.common.strays import span_of_work
 from ksched.errors import InputError
 from ksched.traces.edit.jobs import together
 from ksched.traces.edit.rollouts import redrawn_rollouts
@@ -42,6 +43,7 @@ def resampled(tables: Tables, by: Unit, draw: int, blocks: int | None = None) ->
     """Draw a workload of the same length. Jobs with a common parent or a dependency move together.
 
     What is not an arrival stays as it is: permanent services, DaemonSets, jobs that run at the start, and the nodes.
+    So does a stray job, long before or after the others.
     A replica that a cluster's Deployment adds is an arrival.
     Without a number of equal ``blocks``, each is a quarter of the trace, rounded down to whole days.
     """
@@ -155,10 +157,20 @@ def _arrivals(tables: Tables) -> tuple[Array, Array, Array]:
     arrival = np.full(int(group.max()) + 1, np.iinfo(np.int64).max)
     np.minimum.at(arrival, group, column(workloads, "t_submit"))
     stays = np.isin(group, group[_permanent(tables)])
+    # A stray job would leave most blocks empty.
+    first, last = arrivals_of_work(tables)
+    stays |= (arrival[group] < first) | (arrival[group] > last)
     times = arrival[group[~stays]]
     if len(np.unique(times)) < _QUARTERS:
         raise InputError("the jobs arrive at too few distinct times to be resampled", hint="use seeds instead of draws")
     return group, stays, times - times.min()
+
+
+def arrivals_of_work(tables: Tables) -> tuple[int, int]:
+    """Return the first and the last arrival of a trace's pods, without strays."""
+    pods = tables["pods"]
+    run_us = np.where(valid(pods, "run_us"), column(pods, "run_us"), np.nan)
+    return span_of_work(column(pods, "t_submit"), run_us)
 
 
 def _permanent(tables: Tables) -> Array:

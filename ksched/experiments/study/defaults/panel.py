@@ -65,7 +65,14 @@ class Member(NamedTuple):
 
 
 _TIMES = tuple(topic for topic in TOPICS.values() if topic.is_about_times)
-_MONEY = ("cost", "cost_per_finished_pod", "cost_in_use", "cost_provisioned")
+_MONEY = (
+    "cost",
+    "cost_per_finished_pod",
+    "cost_in_use",
+    "cost_provisioned",
+    "total_cost_in_use",
+    "total_cost_provisioned",
+)
 PANEL = (
     Member("CarbonDelay", Kind.DELAY, BY_CARBON.input, BY_CARBON.metrics),
     Member("price-delay", Kind.DELAY, BY_PRICE.input, BY_PRICE.metrics),

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from ksched.common.nouns import rounded
+from ksched.common.power import EnergyOptions
 from ksched.common.warning_record import WarningRecord
 from ksched.experiments.study.defaults.model import source_of_estimates
 from ksched.experiments.study.defaults.panel import PACKING, Kind, Panel, panel_of
@@ -24,6 +25,7 @@ from ksched.framework.protocols import REQUESTS
 from ksched.question import PLACEMENT, PREFERENCES, Question
 from ksched.report.analysis.panel import Ranking
 from ksched.report.analysis.recorded import is_clearly_nearer
+from ksched.report.metrics.energy import WITH_IDLE_POWER
 from ksched.runs.policies.names import (
     DEFAULT,
     DIKTYO,
@@ -118,8 +120,13 @@ def _usual_baseline(request: StudyRequest, facts: Facts, asked: Asked) -> tuple[
 
 
 def _is_about_packing(request: StudyRequest, question: Question) -> bool:
-    """Return whether the nodes in use are in question. The saving in a running cluster is measured against today."""
-    return question.topic is PLACEMENT and not request.traits.is_running_today
+    """Return whether every empty node is a saving. That in a running cluster is measured against today instead."""
+    if request.traits.is_running_today:
+        return False
+    if question.metric in WITH_IDLE_POWER:
+        energy = request.keys.get("energy")
+        return EnergyOptions.model_validate(energy).switch_off_empty if energy else True
+    return question.topic is PLACEMENT
 
 
 def _listed_as(request: StudyRequest, name: str) -> str:

@@ -15,7 +15,7 @@ from ksched.question import (
     FEW_WAITING,
     GOALS,
     MEAN_WAIT,
-    PROVISIONED,
+    OF_NODES_PROVISIONED,
     WAITS,
     Goal,
     Question,
@@ -105,11 +105,8 @@ def _ask_workload(request: StudyRequest, facts: Facts) -> Asked:
     usual = choose_question(named, workload, known)
     reason = "it is the goal of the search" if named else _reason_of(workload)
     is_observed = workload.traits.is_running_today or workload.traits.has_lasting_usage
-    if usual.metric in PROVISIONED and not is_observed and facts.get(Fact.BATCH, False):
-        of_batch = choose_question(named, workload._replace(is_batch=True), known)
-        if of_batch.metrics != usual.metrics:
-            reason = "most jobs run after the last arrival, so the whole bill counts"
-        return Asked(of_batch, reason)
+    if usual.metric in OF_NODES_PROVISIONED and not is_observed and facts.get(Fact.BATCH, False):
+        return Asked(choose_question(named, workload._replace(is_batch=True), known), reason)
 
     of_unplaced = choose_question(named, workload._replace(is_overfull=True), known)
     if workload.is_snapshot and usual.metric != of_unplaced.metric and facts.get(Fact.OVERFULL, False):

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import pandas as pd
 
-from ksched.question import NODES_IN_USE
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.sparse_nodes import NEARLY_EMPTY, sparse_node_time
 from ksched.report.data.measurements import kept
 from ksched.report.data.results import RunTables
+from ksched.report.metrics.placement import node_hours_in_use, nodes_in_use_mean
 from ksched.report.page.numbers import Scale
 from ksched.report.page.tables import Cell, Matrix, Section
 
 _MAX_POLICIES = 12
-_NODES = Scale(1.0, 1, "")
+_HOURS = Scale(1.0, 1, "")
 
 
 def _sparse_nodes(tables: RunTables) -> pd.DataFrame:
@@ -23,7 +23,7 @@ def _sparse_nodes(tables: RunTables) -> pd.DataFrame:
 
 def sparse_nodes_section(comparison: Comparison, workload: str) -> Section | None:
     """Tabulate each policy's nearly empty nodes by the sizes and lifetimes of their pods."""
-    if comparison.question.metric != NODES_IN_USE:
+    if comparison.question.metric not in (nodes_in_use_mean.name, node_hours_in_use.name):
         return None
     frames = []
     for policy, runs in list(comparison.runs[workload].items())[:_MAX_POLICIES]:
@@ -32,29 +32,29 @@ def sparse_nodes_section(comparison: Comparison, workload: str) -> Section | Non
             frames.append(parts.groupby(["by", "group"], sort=False, as_index=False).mean().assign(policy=policy))
     if not frames:
         return None
-    data = pd.concat(frames, ignore_index=True)[["policy", "by", "group", "nodes"]]
-    nodes = data.pivot_table("nodes", ["by", "group"], "policy", sort=False)
-    sparse = data[data["by"] == "size"].groupby("policy", sort=False)["nodes"].sum()
-    in_use = {policy: comparison.mean(policy, workload, NODES_IN_USE) for policy in sparse.index}
+    data = pd.concat(frames, ignore_index=True)[["policy", "by", "group", "hours"]]
+    hours = data.pivot_table("hours", ["by", "group"], "policy", sort=False)
+    sparse = data[data["by"] == "size"].groupby("policy", sort=False)["hours"].sum()
+    in_use = {policy: comparison.mean(policy, workload, node_hours_in_use.name) for policy in sparse.index}
 
-    rows = [("nodes in use", [Cell(_NODES.plain(value)) for value in in_use.values()])]
+    rows = [("in use", [Cell(_HOURS.plain(value)) for value in in_use.values()])]
     shares = [f"{sparse[policy] / in_use[policy]:.0%} of the node time" for policy in in_use]
     rows.append(
-        ("nearly empty", [Cell(_NODES.plain(value), share) for value, share in zip(sparse, shares, strict=True)])
+        ("nearly empty", [Cell(_HOURS.plain(value), share) for value, share in zip(sparse, shares, strict=True)])
     )
-    for (by, group), values in zip(nodes.index.tolist(), nodes[list(in_use)].to_numpy().tolist(), strict=True):
+    for (by, group), values in zip(hours.index.tolist(), hours[list(in_use)].to_numpy().tolist(), strict=True):
         if any(values):
             rows.append(
                 (
                     f"\N{EN SPACE}pods {'of' if by == 'size' else 'that run'} {group}",
-                    [Cell(_NODES.plain(value)) for value in values],
+                    [Cell(_HOURS.plain(value)) for value in values],
                 )
             )
     note = (
         f"A node is nearly empty below {NEARLY_EMPTY:.0%} of each resource, and its pods share its time equally. "
         "The rows by size, and those by run time, each sum to the nearly empty nodes."
     )
-    table = Matrix("", list(in_use), rows, "mean nodes", note)
+    table = Matrix("", list(in_use), rows, "node-hours", note)
     sentences = _sentences(comparison, in_use, data)
     return Section("Where the difference comes from", sentences, [table], data={"sparse_nodes": data}, is_open=True)
 
@@ -68,19 +68,19 @@ def _sentences(comparison: Comparison, in_use: dict[str, float], data: pd.DataFr
     difference = in_use[policy] - in_use[comparison.baseline]
     if not difference:
         return []
-    own = data[data["policy"] == policy].set_index(["by", "group"])["nodes"]
-    base = data[data["policy"] == comparison.baseline].set_index(["by", "group"])["nodes"]
+    own = data[data["policy"] == policy].set_index(["by", "group"])["hours"]
+    base = data[data["policy"] == comparison.baseline].set_index(["by", "group"])["hours"]
     sparse = own["size"].sum() - base["size"].sum()
     sentences = [
-        f"Against {comparison.baseline}, {policy} changes the mean nodes in use by {_NODES.signed(difference)}: "
-        f"{_NODES.signed(sparse)} in nearly empty nodes, and {_NODES.signed(difference - sparse)} in fuller ones."
+        f"Against {comparison.baseline}, {policy} changes the node-hours by {_HOURS.signed(difference)}: "
+        f"{_HOURS.signed(sparse)} in nearly empty nodes, and {_HOURS.signed(difference - sparse)} in fuller ones."
     ]
-    holder, nodes = (comparison.baseline, base) if sparse < 0 else (policy, own)
-    if total := nodes["size"].sum():
-        size = nodes["size"].idxmax()
-        lifetime = nodes["lifetime"].idxmax()
+    holder, hours = (comparison.baseline, base) if sparse < 0 else (policy, own)
+    if total := hours["size"].sum():
+        size = hours["size"].idxmax()
+        lifetime = hours["lifetime"].idxmax()
         sentences.append(
-            f"Under {holder}, pods of {size} hold {nodes['size'][size] / total:.0%} of the nearly empty nodes' time, "
-            f"and pods that run {lifetime} hold {nodes['lifetime'][lifetime] / total:.0%}."
+            f"Under {holder}, pods of {size} hold {hours['size'][size] / total:.0%} of the nearly empty nodes' time, "
+            f"and pods that run {lifetime} hold {hours['lifetime'][lifetime] / total:.0%}."
         )
     return [" ".join(sentences)]
