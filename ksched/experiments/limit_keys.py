@@ -43,6 +43,4 @@ def _limited_metric(name: str) -> str:
 
 _Tolerance = Annotated[float | str | None, BeforeValidator(_tolerance)]
 Tolerances = dict[Annotated[str, AfterValidator(_limited_metric)], _Tolerance]
-    Annotated[str, AfterValidator(_limited_metric)], Annotated[float | str | None, BeforeValidator(_tolerance)]
-]
 Bounds = dict[str, Annotated[float | Literal["baseline"], BeforeValidator(_bound)]]
