@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Mapping, Sequence, Sized
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from statistics import geometric_mean
 
@@ -11,20 +11,24 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.benchmark.suite import DEFAULT, Scenario, Suite
-from ksched.common.significance import SIGNIFICANT
-from ksched.report import statistics
+from ksched.question import MEAN_JCT
+from ksched.report.analysis.decision import Family, decide
+from ksched.report.analysis.difference import Estimate
+from ksched.report.analysis.estimates import of_replicates
 from ksched.report.analysis.grid import Grid
-from ksched.report.analysis.judge import Gap, judge
+from ksched.report.analysis.judge import Eligibility, Gap, judge
 from ksched.report.analysis.limits import NO_LIMITS, Limits, Tolerance
 from ksched.report.analysis.means import Key, Values
-from ksched.report.analysis.measures import Measures, PolicyRecord
+from ksched.report.analysis.measures import Measures, PolicyRecord, Records
 from ksched.report.analysis.primary import limits_of
 from ksched.report.analysis.rules import Conflict, Violation
+from ksched.report.analysis.variants import corrected_p
 from ksched.report.data.results import Results, RunTables
 from ksched.report.metrics.registry import Metric, all_metrics
 
 WIN, LOSS, UNDECIDED, EQUAL, LESS_WORK, MORE_WORK = "win", "loss", "n.s.", "equal", "less work", "more work"
 UNTESTED = "no CI"
+_VERDICTS = {"better": WIN, "worse": LOSS, "undecided": UNDECIDED, "equal": EQUAL, "untested": UNTESTED}
 CANDIDATE = "candidate"
 """The value of the axis ``policy`` for the policy under test."""
 RIVAL = "rival"
@@ -92,21 +96,22 @@ class Measurements:
             return LESS_WORK, math.nan, math.nan
         if self.did_less(baseline, policy):
             return MORE_WORK, math.nan, math.nan
-        own, other = self.logs(policy), self.logs(baseline)
-        if np.array_equal(own, other, equal_nan=True):
+        if np.array_equal(self.logs(policy), self.logs(baseline), equal_nan=True):
             return EQUAL, math.nan, math.nan
         if self.whole:  # the speed-up is exact for the trace, and its windows are not independent
             return UNTESTED, math.nan, math.nan
-        gain = statistics.paired_difference(other, own, confidence=_confidence(self.values), interval="t")
-        low, high = math.exp(gain.low), math.exp(gain.high)
-        if math.isnan(gain.low):
-            return UNTESTED, low, high
-        return WIN if gain.low > 0 else LOSS if gain.high < 0 else UNDECIDED, low, high
+        estimates = {name: self._estimate(policy, name) for name in self.values if name != policy}
+        estimate = estimates[baseline]
+        family = Family([estimate], corrected_p(list(estimates.values())))
+        # The suite has its own labels for less work, whichever policy is ahead.
+        verdict = decide(estimate, family, Eligibility(Records(), NO_LIMITS, baseline))
+        low, high = (100 / (100 + percent) for percent in (estimate.typical.high, estimate.typical.low))
+        return _VERDICTS[verdict.name], low, high
 
-
-def _confidence(policies: Sized) -> float:
-    """Apply Bonferroni's correction to the intervals themselves, so that an interval and its verdict always agree."""
-    return 1 - SIGNIFICANT / max(len(policies) - 1, 1)
+    def _estimate(self, policy: str, baseline: str) -> Estimate:
+        columns = (np.maximum(self.values[side], _FLOOR_S).tolist() for side in (policy, baseline))
+        pairs = {str(number): pair for number, pair in enumerate(zip(*columns, strict=True))}
+        return of_replicates((policy, baseline), "", all_metrics()[MEAN_JCT], "", pairs)
 
 
 def measure(

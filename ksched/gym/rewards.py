@@ -116,7 +116,7 @@ class Episode:
         The reference is simulated only if the agent may have done less work, or a limit may apply.
         """
         limits = self.without_agent.limits
-        rows = [row for row in limits.rows if row.restricts is None or metric.covers in row.restricts]
+        rows = [row for row in limits.rows if row.applies_to(metric)]
         ledger = self.simulation.recorder.ledger
         if ledger is None:  # without times, the work is what the agent's reward measures
             limits = limits._replace(work=Tolerance(math.inf))

@@ -8,9 +8,9 @@ from pathlib import Path
 from ksched.errors import InputError
 from ksched.report import charts
 from ksched.report.analysis.comparison import Comparison, compare, compare_for_report
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.analysis.primary import find_name
 from ksched.report.answer.columns import columns_of
-from ksched.report.answer.record import MetricColumn
 from ksched.report.charts import Figure
 from ksched.report.charts.trade_off import trade_off
 from ksched.report.data.opening import open_results

@@ -15,7 +15,7 @@ import pyarrow.parquet as pq
 from ksched.errors import InputError
 from ksched.report.analysis.comparison import Comparison, compare_for_report
 from ksched.report.analysis.divergence import Divergence, divergence_table, first_divergences, scores_table
-from ksched.report.answer.grid_estimates import overall_table
+from ksched.report.answer.matchups import overall_table
 from ksched.report.charts.printing import COLUMN_WIDTH, check_width
 from ksched.report.data.opening import open_results
 from ksched.report.export.latex import main_table

@@ -11,8 +11,8 @@ from typer.testing import CliRunner
 import ksched
 from ksched.cli.app import app
 from ksched.errors import InputError
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.answer.differences import recorded_value
-from ksched.report.answer.record import MetricColumn
 from tests.clusters.dumps import HOST, ZONE, Dump, apart, container, cordon, spread
 from tests.unit.messages import Mentions
 from tests.unit.report.answers import finding

@@ -13,10 +13,10 @@ import numpy as np
 import pandas as pd
 import pytest
 import yaml
+from ksched.report.answer.grid_estimates import GridEstimates
 
 import ksched
 from ksched.common.files import scratch_folder
-from ksched.report.answer.grid_estimates import GridEstimates
 from ksched.report.data.counting import state_periods
 from ksched.traces import write_trace
 from tests.combinations.features import draw_scenario

@@ -127,7 +127,8 @@ class EnergyFeature(RecordingFeature):
             duration_us = end_ns // 1000 if self.setup.is_timed else 0
             require_span(trace, first_submission(trace) + duration_us, is_over=True)
             # Idle power counts until a horizon, even if the run ends earlier.
-            tables["signals"] = replayed_signals(trace, max(duration_us, replay_horizon_us(self.setup.replay) or 0))
+            horizon_us = replay_horizon_us(self.setup.replay or {})
+            tables["signals"] = replayed_signals(trace, max(duration_us, horizon_us or 0))
         return tables
 
     def _node_table(self, nodes: list[Node]) -> pa.Table:

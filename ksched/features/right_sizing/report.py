@@ -24,8 +24,9 @@ from ksched.features.right_sizing.stored_advice import UNITS, Advice, Row, chang
 from ksched.features.usage.report import risks_by_service
 from ksched.objects.resources import CPU, MEMORY, shown
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.difference import Difference, MetricColumn
 from ksched.report.answer.guardrails import summary_rows
-from ksched.report.answer.record import Difference, MetricColumn, Patches, PatchNote
+from ksched.report.answer.record import Patches, PatchNote
 from ksched.report.data.occupancy import mean_capacity, measured_us
 from ksched.report.data.results import Run, RunTables
 from ksched.report.data.services import measured_days

@@ -79,8 +79,9 @@ class Collected:
     """(policy, workload) -> why no run of them placed any pod."""
     records: Records = field(default_factory=Records)
     unequal_periods: dict[str, None] = field(default_factory=dict)
+    """The workloads on which two paired runs have different stated times."""
     has_open_time: bool = False
-    """The workloads on which the time averages of two paired runs cover different periods."""
+    """Whether no stated time cuts the sums of some workload."""
     waiting_shares: list[float] = field(default_factory=list)
     """The share of the jobs that waited, in each replay of the baseline."""
     profiles: dict[str, list[WorkloadProfile]] = field(default_factory=dict)

@@ -10,39 +10,29 @@ from __future__ import annotations
 
 import itertools
 import math
-from collections.abc import Iterable, Mapping, Sequence, Set
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cached_property, reduce
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-import numpy.typing as npt
 import pandas as pd
 
 from ksched.common import features
-from ksched.common.significance import SIGNIFICANT
 from ksched.errors import InputError
 from ksched.question import WAITS, Question
 from ksched.report import statistics
 from ksched.report.analysis.causes import split_differences
 from ksched.report.analysis.collection import Collected, collect
 from ksched.report.analysis.diagnosis import STILL_COMPARED, Fingerprint, Refusals, WorkloadProfile
-from ksched.report.analysis.estimates import (
-    Estimate,
-    estimate,
-    pair_values,
-    rests_on_one_failure,
-    trace_objection,
-    typical_of,
-    why_no_bootstrap,
-    why_parts_give_no_test,
-)
+from ksched.report.analysis.difference import Difference, Estimate, Sides
+from ksched.report.analysis.differences import Differences
+from ksched.report.analysis.estimates import Estimator
 from ksched.report.analysis.grid import Grid, baseline_of, joined
-from ksched.report.analysis.judge import COUNTS_OF_JOBS, Breach, Gap, judge
-from ksched.report.analysis.limits import NO_LIMITS, Limits
+from ksched.report.analysis.judge import Eligibility, Gap
+from ksched.report.analysis.limits import Limits
 from ksched.report.analysis.measures import Records
-from ksched.report.analysis.periods import PeriodWaits
 from ksched.report.analysis.primary import (
     Key,
     NamedMetrics,
@@ -53,11 +43,10 @@ from ksched.report.analysis.primary import (
     named_primary,
     question_of,
 )
-from ksched.report.analysis.reasons import WITHOUT_SPREAD, Reason
+from ksched.report.analysis.reasons import OBJECTIONS, Reason
 from ksched.report.analysis.recorded import beside_recorded
 from ksched.report.analysis.rules import Conflict
-from ksched.report.analysis.ties import is_tie
-from ksched.report.analysis.variants import PairedTest, corrected_p, variant_sets
+from ksched.report.analysis.variants import variant_sets
 from ksched.report.analysis.work import Work
 from ksched.report.data.opening import open_results
 from ksched.report.data.results import SEED_AXIS, Results, Run, RunTables
@@ -65,19 +54,12 @@ from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.fairness import with_slowdown_bound
 from ksched.report.metrics.outcomes import since_release
 from ksched.report.metrics.registry import Function, JobMeans, Metric, part_value
-from ksched.report.page.numbers import Change, change, has_typical, shown_change
-from ksched.report.statistics.samples import Floats
-from ksched.report.statistics.signed_ranks import TypicalChange
-from ksched.report.statistics.trace_bootstrap import trace_change
+from ksched.report.page.numbers import Change, change_text, has_typical, scale, shown_change
 
 if TYPE_CHECKING:
     from ksched.report.answer.record import Answer
 
 PRIMARY, SECONDARY = "primary", "secondary"
-INCOMPARABLE = "incomparable"
-"""The verdict on a significant difference that favours the side that did less work, or broke a rule."""
-TRADE_OFF = "trade-off"
-"""That on one which favours the side that breaks a limit."""
 
 COLUMNS = [
     "policy", "workload", "metric", "part", "title", "unit", "better",
@@ -92,6 +74,7 @@ OVERLAP_COLUMNS = [
     "scheduled_here_only", "scheduled_there_only", "finished_here_only", "finished_there_only", "retimed",
 ]  # fmt: skip
 KEYS = ["policy", "workload", "metric", "part"]
+_Cell = tuple[Sides, str, Key]
 
 _COMMON_NOTE = {
     "t_scheduled_us": "scheduled",
@@ -163,17 +146,12 @@ class Comparison:
     continuous: frozenset[str] = frozenset()
     variants: tuple[str, ...] = ()
     _grid: Grid | None = field(default=None, repr=False, compare=False)
-    _estimates: Mapping[tuple[str, ...], Estimate] = field(default_factory=dict, repr=False, compare=False)
     _per_replay: pd.DataFrame | None = field(default=None, repr=False, compare=False)
     resampled: Mapping[str, str] = field(default_factory=dict)
-    _times_by_period: Mapping[tuple[str, str], Floats] = field(default_factory=dict, repr=False, compare=False)
-    _period_waits: Mapping[tuple[str, str], PeriodWaits] = field(default_factory=dict, repr=False, compare=False)
     separate: frozenset[str] = frozenset()
     question: Question = field(default_factory=Question)
-    _records: Records = field(default_factory=Records, repr=False, compare=False)
-    _limits: Limits = field(default=NO_LIMITS, repr=False, compare=False)
     _unequal_periods: tuple[str, ...] = field(default=(), repr=False, compare=False)
-    _totals: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False)
+    _differences: Differences = field(kw_only=True, repr=False, compare=False)
 
     @property
     def of_whole_replays(self) -> set[str]:
@@ -194,9 +172,13 @@ class Comparison:
         """Name the policy that has these axis values."""
         return self._grid.policy_of(axes) if self._grid else joined(axes, self.compared)
 
-    def estimate(self, policy: str, workload: str, metric: str, part: str = "") -> Estimate | None:
-        """Return the estimate behind a :meth:`row`, or None if there is no such row."""
-        return self._estimates.get((policy, workload, metric, part))
+    @property
+    def _records(self) -> Records:
+        return self._differences.eligibility.records
+
+    @property
+    def _limits(self) -> Limits:
+        return self._differences.eligibility.limits
 
     def tables(self, run: Run) -> RunTables:
         """Return a run's tables. Those of a small experiment stay in memory, so they are read only once."""
@@ -273,14 +255,6 @@ class Comparison:
         rows = self.summary()[[*KEYS, "mean"]]
         return {(p, w, m, part): float(mean) for p, w, m, part, mean in rows.itertuples(index=False)}
 
-    @cached_property
-    def _differences(self) -> dict[tuple[str, str, str, str], dict[str, float]]:
-        found: dict[tuple[str, str, str, str], dict[str, float]] = {}
-        columns = [self.pairs[name].tolist() for name in (*KEYS, "seed", "diff")]
-        for policy, workload, metric, part, seed, diff in zip(*columns, strict=True):
-            found.setdefault((policy, workload, metric, part), {})[seed] = float(diff)
-        return found
-
     def row(self, policy: str, workload: str, metric: str, part: str = "") -> dict[str, Any] | None:
         """Look up one row of ``frame``.
 
@@ -300,12 +274,6 @@ class Comparison:
         if (policy, workload) in self.refusals and metric not in STILL_COMPARED:
             return math.nan
         return self._means.get((policy, workload, metric, part), math.nan)
-
-    def test_count(self, policy: str, workload: str) -> int:
-        """Count the tests in a policy's Holm correction: the distinct primary metrics that could be significant."""
-        estimates = {key: self.estimate(policy, workload, *key) for key in self.primary}
-        tested = [key for key, one in estimates.items() if one and _can_reject(one)]
-        return len({_shape(list(self.differences(policy, workload, *key).values())) for key in tested} - {()})
 
     def causes(self, policy: str, workload: str) -> pd.DataFrame:
         """Split a policy's differences in mean wait and JCT by groups of jobs, as in the report's table ``causes``."""
@@ -333,20 +301,14 @@ class Comparison:
 
     def paired_values(self, policy: str, workload: str, metric: str, part: str = "") -> pd.DataFrame:
         """Return the columns ``value`` and ``baseline`` of ``pairs`` by seed, selected as in :meth:`row`."""
-        rows = self._pair_rows.get((policy, workload, metric, part), [])
-        return self._values_by_seed.take(rows)
-
-    @cached_property
-    def _values_by_seed(self) -> pd.DataFrame:
-        return self.pairs.set_index("seed")[["value", "baseline"]]
-
-    @cached_property
-    def _pair_rows(self) -> dict[Any, Any]:
-        return dict(self.pairs.groupby(KEYS, sort=False).indices)
+        pairs = self._differences.estimator.pairs((policy, self.baseline), workload, (metric, part))
+        seeds = pd.Index(list(pairs), name="seed")
+        return pd.DataFrame(list(pairs.values()), seeds, columns=["value", "baseline"], dtype=np.float64)
 
     def differences(self, policy: str, workload: str, metric: str, part: str = "") -> dict[str, float]:
         """Map each seed to its difference from the baseline, selected as in :meth:`row`; empty without pairs."""
-        return self._differences.get((policy, workload, metric, part), {})
+        pairs = self._differences.estimator.pairs((policy, self.baseline), workload, (metric, part))
+        return {seed: value - baseline for seed, (value, baseline) in pairs.items()}
 
     def summary(self) -> pd.DataFrame:
         """Compute the mean, standard deviation, minimum and maximum over seeds per (policy, workload, metric, part).
@@ -426,7 +388,6 @@ def _compare(results: Results, baseline: str | Mapping[str, str] | None, named: 
         known = {name: since_release(metric) for name, metric in known.items()}
     known = _with_periods_for_job_means(known, collected)
     parts = _parts(collected, known)
-    pairs = _pairs(grid, known, parts, collected)
     values = _per_run(known, parts, collected)
     per_replay = _of_replays(values, grid)
     question = question_of(results, named, max(collected.waiting_shares, default=1.0))
@@ -434,9 +395,12 @@ def _compare(results: Results, baseline: str | Mapping[str, str] | None, named: 
     totals = {name: one.total for name, one in known.items() if one.total in known and collected.has_open_time}
     question = question._replace(metrics=tuple(_as_total(text, totals) for text in question.metrics))
     family = _family(results, grid, everything, parts, per_replay, question, is_declared=bool(declared))
-    estimates = _estimates(grid, known, pairs, collected)
-    for variants in variant_sets(grid.cells, results.plan.get("focus", ())):
-        estimates |= _among_variants(variants, known, family, pairs, estimates)
+    known = _named_for_services(known, values, question)
+    estimator = Estimator(grid, collected, known)
+    eligibility = Eligibility(collected.records, limits, grid.baseline)
+    variants = variant_sets(grid.cells, results.plan.get("focus", ()))
+    differences = Differences(estimator, eligibility, family, variants, totals)
+    cells = _cells(grid, parts)
     return Comparison(
         results=results,
         compared=tuple(reference),
@@ -444,9 +408,9 @@ def _compare(results: Results, baseline: str | Mapping[str, str] | None, named: 
         policies=grid.policies,
         workloads=grid.workloads,
         seeds=tuple(seed for seed in results.axes.get(SEED_AXIS, ()) if seed != "0" or not grid.wholes),
-        metrics=_named_for_services(known, values, question),
-        frame=_frame(known, pairs, collected, set(family), grid.baseline, estimates, limits, totals),
-        pairs=pairs,
+        metrics=known,
+        frame=_frame(differences, cells, collected),
+        pairs=_pairs(estimator, cells),
         per_run=values[values["seed"] != ALL_WINDOWS].reset_index(drop=True),
         overlap=pd.DataFrame(collected.overlap, columns=OVERLAP_COLUMNS),
         censoring=pd.DataFrame(collected.censoring),
@@ -461,19 +425,14 @@ def _compare(results: Results, baseline: str | Mapping[str, str] | None, named: 
         replicate_kinds=collected.replicate_kinds,
         _tables=collected.tables,
         _grid=grid,
-        _estimates=estimates,
+        _differences=differences,
         _per_replay=per_replay,
         continuous=grid.continuous,
         variants=grid.variants,
         resampled={w: grid.replicate(w)["resampled"] for w in grid.workloads if w in grid.resampled},
-        _times_by_period=collected.times_by_period,
-        _period_waits=collected.period_waits,
         separate=grid.separate,
         question=question,
-        _records=collected.records,
-        _limits=limits,
         _unequal_periods=tuple(collected.unequal_periods),
-        _totals=totals,
     )
 
 
@@ -492,11 +451,11 @@ def _with_periods_for_job_means(known: Mapping[str, Metric], collected: Collecte
     return metrics
 
 
-def _named_for_services(known: Mapping[str, Metric], values: pd.DataFrame, question: Question) -> Mapping[str, Metric]:
+def _named_for_services(known: Mapping[str, Metric], values: pd.DataFrame, question: Question) -> dict[str, Metric]:
     """Title the metrics of jobs as those of services, if the workloads have nothing else."""
     defined = set(values["metric"][values["value"].notna()])
     if question.topic is WAITS or "service_outage" not in defined or "job_completion_mean" in defined:
-        return known
+        return dict(known)
     renamed = dict(known)
     for name in known.keys() & {"waiting_jobs", "job_wait_mean", "job_wait_p95", "job_wait_p99", "lost_jobs"}:
         renamed[name] = replace(known[name], title=known[name].title.replace("job", "service"), term="")
@@ -504,11 +463,10 @@ def _named_for_services(known: Mapping[str, Metric], values: pd.DataFrame, quest
 
 
 def gap_between(
-    comparison: Comparison, policy: str, other: str, workload: str, metric: Metric | None, limits: Limits | None = None
+    comparison: Comparison, policy: str, other: str, workload: str, metric: Metric | None, *, with_limits: bool = True
 ) -> Gap | None:
-    """Judge a policy's gain on another in a metric, under the experiment's limits or these."""
-    own, theirs, baseline = (comparison._records.of(side, workload) for side in (policy, other, comparison.baseline))
-    return judge(own, theirs, metric, comparison._limits if limits is None else limits, baseline)
+    """Judge a policy's gain on another in a metric. Without the limits, only rules and less work count."""
+    return comparison._differences.eligibility.gap(policy, other, workload, metric, with_limits=with_limits)
 
 
 def change_on_shared_scale(comparison: Comparison, row: Mapping[Any, Any]) -> Change:
@@ -533,82 +491,23 @@ def all_frame_rows(comparison: Comparison) -> Iterable[Mapping[str, Any]]:
 
 
 def has_reason(comparison: Comparison, *reasons: Reason) -> pd.Series[bool]:
-    """Mark the rows of ``frame`` whose estimate has one of some reasons."""
-    keys = zip(*(comparison.frame[name].tolist() for name in KEYS), strict=True)
-    marks = [comparison._estimates[key].reason in reasons for key in keys]
+    """Mark the rows of ``frame`` that have no interval for one of some reasons."""
+    marks = []
+    for policy, workload, *key in comparison.frame[KEYS].itertuples(index=False):
+        estimate = comparison._differences.estimator.estimate((policy, comparison.baseline), workload, (key[0], key[1]))
+        marks.append(estimate is not None and estimate.obstacle in reasons)
     return pd.Series(marks, comparison.frame.index, dtype=bool)
 
 
-def change_between(comparison: Comparison, workloads: Sequence[str], key: Key, policy: str, rival: str) -> PairedTest:
-    """Estimate the change from a rival to a policy like one from the baseline; undefined if it cannot be tested.
-
-    With several workloads, a policy's value in a replicate is its mean over them.
-    """
-    metric = comparison.metrics[key[0]]
-    sides = (policy, rival)
-    cells = [_paired_sides(comparison, workload, key, sides) for workload in workloads]
-    paired = (reduce(pd.DataFrame.add, (pairs for pairs, _ in cells)) / len(cells)).dropna()
-    value, other_value = np.mean([whole for _, whole in cells], axis=0)
-    values, reference = paired.to_numpy(dtype=np.float64).T
-    if not _can_test(comparison, workloads, metric, sides):
-        return PairedTest(TypicalChange(), paired)
-    if workloads[0] in comparison.resampled:
-        return PairedTest(trace_change((value, other_value), values, reference, relative=metric.unit != "%"), paired)
-    if len(paired.drop_duplicates()) < 2:
-        return PairedTest(TypicalChange(), paired)
-    return PairedTest(typical_of(metric, values, reference), paired)
-
-
-def _paired_sides(
-    comparison: Comparison, workload: str, key: Key, sides: tuple[str, str]
-) -> tuple[pd.DataFrame, list[float]]:
-    """Return two policies' values in each replicate of a workload, and in all of it."""
-    replicates = []
-    whole = []
-    for side, other in (sides, sides[::-1]):
-        # The baseline has no rows of its own: its values are in those of the other side.
-        owner, name = (other, "baseline") if side == comparison.baseline else (side, "value")
-        replicates.append(comparison.paired_values(owner, workload, *key)[name])
-        whole.append((comparison.row(owner, workload, *key) or {}).get(name, math.nan))
-    paired = pd.concat(replicates, axis=1, join="inner", ignore_index=True)
-    ties = [is_tie(comparison.metrics[key[0]], value, other) for value, other in paired.itertuples(index=False)]
-    paired[0] = paired[0].mask(np.array(ties, dtype=np.bool_), paired[1])
-    return paired, whole
-
-
-def _can_test(comparison: Comparison, workloads: Sequence[str], metric: Metric, sides: tuple[str, str]) -> bool:
-    """Return whether the replicates of some workloads can test the mean difference of two policies."""
-    grid = comparison._grid
-    if grid is None:
-        return True
-    if any(rests_on_one_failure(grid, metric, workload) for workload in workloads):
-        return False
-    resampled = [workload for workload in workloads if workload in grid.resampled]
-    if resampled:
-        # The draws of a recorded trace are no replicates, so they cannot be averaged with any.
-        if len(resampled) < len(workloads) or any(why_no_bootstrap(grid.replicate(name)) for name in resampled):
-            return False
-        if not all({comparison.baseline, *sides} <= grid.wholes[name].keys() for name in resampled):
-            return False
-        return not trace_objection(grid, comparison._times_by_period, metric, resampled, sides)
-    for workload in (name for name in workloads if name in grid.continuous | grid.separate):
-        if why_parts_give_no_test(grid, comparison._period_waits, metric, workload, sides):
-            return False
-        if any(grid.is_tuned(workload, side) for side in sides):
-            return False
-    return True
-
-
-def pairs_and_estimates(
-    results: Results, known: Mapping[str, Metric]
-) -> tuple[pd.DataFrame, dict[tuple[str, ...], Estimate]]:
-    """Compute only ``Comparison.pairs`` of some metrics and estimates by KEYS. Raise PluginError if one fails."""
+def estimates_of(results: Results, metric: Metric) -> list[Estimate]:
+    """Estimate only the differences from the baseline in one metric. Raise PluginError if it fails."""
     grid = Grid(results, baseline_of(results, None))
+    known = {metric.name: metric}
     collected = collect(grid, known, diagnose=False)
     for failure in collected.failures.values():
         raise failure
-    pairs = _pairs(grid, known, _parts(collected, known), collected)
-    return pairs, _estimates(grid, known, pairs, collected)
+    estimator = Estimator(grid, collected, known)
+    return list(filter(None, (estimator.estimate(*cell) for cell in _cells(grid, _parts(collected, known)))))
 
 
 def _family(
@@ -671,201 +570,71 @@ def _of_replays(values: pd.DataFrame, grid: Grid) -> pd.DataFrame:
     return values[~values["workload"].isin(pooled) | (values["seed"] == ALL_WINDOWS)].reset_index(drop=True)
 
 
-def _pairs(
-    grid: Grid, known: Mapping[str, Metric], parts: Mapping[str, Sequence[str]], collected: Collected
-) -> pd.DataFrame:
-    rows: list[tuple[Any, ...]] = []
-    for policy in grid.policies[1:] if grid.baseline in grid.policies else ():
-        for workload in grid.workloads:
-            shared = [pair for pair, runs in grid.of(workload) if policy in runs and grid.baseline in runs]
-            empty = any((name, workload) in collected.refusals for name in (policy, grid.baseline))
-            for metric in known.values():
-                if empty and metric.name not in STILL_COMPARED:
-                    continue
-                for part in parts[metric.name]:
-                    for pair in shared:
-                        value, base = pair_values(collected, metric, part, (workload, pair, policy), grid.baseline)
-                        rows.append((policy, workload, pair, metric.name, part, value, base, value - base))
+def _cells(grid: Grid, parts: Mapping[str, Sequence[str]]) -> list[_Cell]:
+    """List what the rows of ``frame`` compare."""
+    others = grid.policies[1:] if grid.baseline in grid.policies else ()
+    keys = [(name, part) for name, own in parts.items() for part in own]
+    return list(itertools.product([(policy, grid.baseline) for policy in others], grid.workloads, keys))
+
+
+def _pairs(estimator: Estimator, cells: Sequence[_Cell]) -> pd.DataFrame:
+    rows = []
+    for sides, workload, key in cells:
+        for seed, (value, base) in estimator.pairs(sides, workload, key).items():
+            rows.append((sides[0], workload, seed, *key, value, base, value - base))
     return pd.DataFrame(rows, columns=PAIR_COLUMNS)
 
 
-def _estimates(
-    grid: Grid, known: Mapping[str, Metric], pairs: pd.DataFrame, collected: Collected
-) -> dict[tuple[str, ...], Estimate]:
-    """Estimate every difference that has a value in some pair, by KEYS."""
-    found = {key: estimate(grid, collected, known[key[2]], key, *sample) for key, sample in _samples(pairs).items()}
-    return {key: one for key, one in found.items() if one.found.n}
+def _frame(differences: Differences, cells: Sequence[_Cell], collected: Collected) -> pd.DataFrame:
+    rows = []
+    for sides, workload, key in cells:
+        if difference := differences.of(sides, workload, key):
+            rows.append(_row(difference, collected) | {"family": PRIMARY if differences.is_primary(key) else SECONDARY})
+    return pd.DataFrame(rows, columns=COLUMNS)
 
 
-def _among_variants(
-    variants: Sequence[str],
-    known: Mapping[str, Metric],
-    primary: Sequence[Key],
-    pairs: pd.DataFrame,
-    estimates: Mapping[tuple[str, ...], Estimate],
-) -> dict[tuple[str, ...], Estimate]:
-    """Return those estimates of the primary metrics that need a correction for the number of variants, with it."""
-    corrected: dict[tuple[str, ...], Estimate] = {}
-    rows = pairs[pairs["policy"].isin(variants) & pairs["metric"].isin([name for name, _ in primary])]
-    positions: Mapping[Any, Any] = rows.groupby(KEYS, sort=False).indices
-    values = rows.set_index("seed")[["value", "baseline"]]
-    for workload, (name, part) in itertools.product(rows["workload"].unique(), primary):
-        tests = {}
-        for policy in variants:
-            key = (policy, workload, name, part)
-            if key in estimates:
-                tests[policy] = PairedTest(estimates[key].typical, values.take(positions[key]))
-        p_values = corrected_p(known[name], tests)
-        for policy, p in p_values.items():
-            key = (policy, workload, name, part)
-            corrected[key] = replace(estimates[key], p_variants=p, variants=len(p_values))
-    return corrected
-
-
-def _samples(pairs: pd.DataFrame) -> dict[tuple[str, ...], npt.NDArray[np.float64]]:
-    """Group the pairs by KEYS, as the policy's values and the baseline's."""
-    positions: dict[tuple[str, ...], list[int]] = {}
-    for position, key in enumerate(zip(*(pairs[name].tolist() for name in KEYS), strict=True)):
-        positions.setdefault(key, []).append(position)
-    values = pairs[["value", "baseline"]].to_numpy(dtype=np.float64)
-    return {key: values[rows].T for key, rows in positions.items()}
-
-
-def _frame(
-    known: Mapping[str, Metric],
-    pairs: pd.DataFrame,
-    collected: Collected,
-    primary: Set[Key],
-    baseline: str,
-    estimates: Mapping[tuple[str, ...], Estimate],
-    limits: Limits,
-    totals: Mapping[str, str],
-) -> pd.DataFrame:
-    families: dict[tuple[str, str], list[dict[str, Any]]] = {}
-    samples = _samples(pairs)
-    for key, found in estimates.items():
-        policy, workload, name, part = key
-        row = _row(key, known[name], found, samples[key][0] - samples[key][1], collected)
-        row["family"] = PRIMARY if (name, part) in primary else SECONDARY
-        families.setdefault((policy, workload), []).append(row)
-    for family in families.values():
-        _correct(family)
-        _withdraw_unearned(family, known, collected.records, baseline, limits)
-        rows = {(row["metric"], row["part"]): row for row in family}
-        for (name, part), row in rows.items():
-            if total := rows.get((totals.get(name), part)):
-                row |= {
-                    column: total[column]
-                    for column in ("family", "p_holm", "verdict", "comparable", "why_incomparable")
-                }
-    return pd.DataFrame([row for family in families.values() for row in family], columns=COLUMNS)
-
-
-def _withdraw_unearned(
-    family: Sequence[dict[str, Any]], known: Mapping[str, Metric], records: Records, baseline: str, limits: Limits
-) -> None:
-    """Withdraw the verdict from each difference whose leader may not win. A secondary row needs only equal work."""
-    policy = family[0]["policy"]
-    sides = {name: records.of(name, family[0]["workload"]) for name in (policy, baseline)}
-    gaps: dict[tuple[object, ...], Gap | None] = {}
-    for row in family:
-        metric = known[row["metric"]]
-        leader, follower = (
-            (policy, baseline) if (row["diff"] > 0) == (metric.better == "higher") else (baseline, policy)
-        )
-        # Hundreds of rows share a few judgements.
-        kind = (leader, row["family"], metric.covers, metric.name in COUNTS_OF_JOBS)
-        if kind not in gaps:
-            applying = limits if row["family"] == PRIMARY else limits.of_work()
-            gaps[kind] = judge(sides[leader], sides[follower], metric, applying, sides[baseline])
-        gap = gaps[kind]
-        if row["diff"] == 0 or (metric.better == "none" and not isinstance(gap, Conflict)):
-            gap = None
-
-        row["comparable"] = gap is None
-        row["why_incomparable"] = "" if gap is None else gap.fault(leader, follower)
-        row["note"] = "; ".join(filter(None, [row["note"], row["why_incomparable"]]))
-        is_void = isinstance(gap, Conflict) and row["family"] == PRIMARY
-        if gap is not None and (is_void or row["verdict"] in ("better", "worse")):
-            row["verdict"] = verdict_after(gap)
-
-
-def verdict_after(gap: Gap) -> str:
-    """Return the verdict on a difference whose leader has a gap."""
-    return TRADE_OFF if isinstance(gap, Breach) else INCOMPARABLE
-
-
-def _correct(family: Sequence[dict[str, Any]]) -> None:
-    """Fill ``p_holm`` and ``verdict``. Only primary metrics are tested.
-
-    Those that restate each other, with differences that are proportional pair by pair, are one test. One that ties too
-    often to be significant cannot cause a false verdict, and is none (Tarone, Biometrics 46, 1990).
-    """
-    tests: dict[tuple[float, ...], float] = {}
-    for row in family:
-        if row["family"] == PRIMARY and row["can_reject"]:
-            tests[row["shape"]] = max(tests.get(row["shape"], 0.0), row["p_typical"])
-    adjusted = dict(zip(tests, statistics.holm(list(tests.values())), strict=True))
-    for row in family:
-        row["p_holm"] = float(adjusted.get(row["shape"], row["p_typical"])) if row["family"] == PRIMARY else math.nan
-        row["verdict"] = _verdict(row)
-
-
-def _can_reject(found: Estimate) -> bool:
-    return found.typical.smallest_p < SIGNIFICANT
-
-
-def _shape(differences: Sequence[float]) -> tuple[float, ...]:
-    """Normalize differences so that proportional ones are equal; zeros stay zero."""
-    d = np.nan_to_num(np.asarray(differences, dtype=np.float64), nan=0.0)
-    largest = d[np.argmax(np.abs(d))] if len(d) else 0.0
-    return tuple(np.round(d / largest, 9).tolist()) if largest else ()
-
-
-def _row(
-    key: tuple[str, ...], metric: Metric, result: Estimate, differences: npt.NDArray[np.float64], collected: Collected
-) -> dict[str, Any]:
-    policy, workload, _, part = key
-    found, typical = result.found, result.typical
-    is_whole_replay = (workload, ALL_WINDOWS, policy) in collected.values
-    notes = list(_notes(result, found.n if is_whole_replay else len(differences), metric))
-    if result.is_contradicted:
-        notes.append(f"over all jobs: {change({'unit': metric.unit, **result.whole_row()})}")
-    better, worse = (typical.lower, typical.higher) if metric.better == "lower" else (typical.higher, typical.lower)
+def _row(difference: Difference, collected: Collected) -> dict[str, Any]:
+    metric = difference.metric
+    found = difference.found
+    typical = difference.typical
+    decision = difference.decision
+    is_whole_replay = (difference.workload, ALL_WINDOWS, difference.policy) in collected.values
+    pairs = list(difference.pairs.values())
+    if is_whole_replay or difference.obstacle is Reason.NO_OWN_REPLAY:
+        pairs = [(difference.value, difference.other_value)]
+    relative = statistics.relative_difference(*np.array(pairs).T)
+    fault = "" if decision.bar is None else decision.bar.gap.fault(decision.bar.policy, decision.bar.other)
+    notes = [*_notes(difference, collected, found.n if is_whole_replay else len(difference.pairs)), fault]
     return {
-        "policy": policy, "workload": workload, "metric": metric.name, "part": part,
-        "title": metric.label(part), "unit": metric.unit_of(part), "better": metric.better,
-        **result.as_row(),
+        "policy": difference.policy, "workload": difference.workload, "metric": metric.name, "part": difference.part,
+        "title": metric.label(difference.part), "unit": difference.unit, "better": metric.better,
+        "value": found.value, "baseline": found.baseline, "diff": found.difference, "lo": found.low, "hi": found.high,
+        **dict(zip(("relative", "relative_lo", "relative_hi"), relative, strict=True)),
         "effect": found.effect, "rank_biserial": found.rank_biserial,
         "p": found.p, "p_wilcoxon": found.p_wilcoxon, "p_permutation": found.p_permutation,
-        "n": found.n, "method": found.method, "note": "; ".join(notes),
-        "n_better": better, "n_tied": typical.tied, "n_worse": worse, "p_variants": result.p_variants,
-        "obstacle": result.obstacle, "objection": result.objection,
-        "shape": _shape(differences.tolist()), "can_reject": _can_reject(result),
+        "n": found.n, "method": found.method, "note": "; ".join(filter(None, notes)),
+        "typical": typical.estimate, "typical_lo": typical.low, "typical_hi": typical.high,
+        "typical_is_relative": typical.is_relative, "p_typical": typical.p,
+        **dict(zip(("n_better", "n_tied", "n_worse"), difference.counts, strict=True)),
+        "p_holm": decision.p_holm, "p_variants": decision.p_variants, "verdict": decision.name,
+        "comparable": decision.bar is None, "why_incomparable": fault,
     }  # fmt: skip
 
 
-def _notes(result: Estimate, pairs: int, metric: Metric) -> Iterable[str]:
-    for reason in (result.objection, result.obstacle):
-        if reason:
-            yield reason.value
-    if result.found.n < pairs:
-        yield f"not defined in {pairs - result.found.n} of {pairs} pairs"
-    if result.common:
-        compared, total = result.common
+def _notes(difference: Difference, collected: Collected, pairs: int) -> Iterable[str]:
+    metric = difference.metric
+    if difference.decision.reason in OBJECTIONS:
+        yield difference.decision.reason
+    yield difference.found.note
+    if difference.found.n < pairs:
+        yield f"not defined in {pairs - difference.found.n} of {pairs} pairs"
+    cell = (difference.workload, difference.policy, str(metric.common), metric.whole_jobs)
+    if by_pair := collected.common_pods.get(cell):
+        compared, total = by_pair.get(ALL_WINDOWS) or np.mean(list(by_pair.values()), axis=0)
         verb = _COMMON_NOTE.get(str(metric.common), f"with {metric.common}")
         counted = "jobs" if metric.whole_jobs else "pods"
-        yield f"over the {compared:,.0f} of {total:,.0f} {counted} {verb} under both"
-
-
-def _verdict(row: Mapping[str, Any]) -> str:
-    if row["diff"] == 0 and row["obstacle"] in WITHOUT_SPREAD:
-        return "equal"
-    if math.isnan(row["p_holm"]):
-        return "untested" if math.isnan(row["p_typical"]) else "exploratory"
-    if row["p_holm"] >= SIGNIFICANT or row["p_variants"] >= SIGNIFICANT or row["objection"]:
-        return "undecided"
-    up = row["diff"] > 0
-    if row["better"] == "none":
-        return "higher" if up else "lower"
-    return "better" if up == (row["better"] == "higher") else "worse"
+        if compared < total:
+            yield f"over the {compared:,.0f} of {total:,.0f} {counted} {verb} under both"
+    if overall := difference.overall:
+        shown = scale(overall.unit, overall.value, overall.other_value)
+        yield f"over all jobs: {change_text(overall.change, shown)}"

@@ -12,7 +12,7 @@ from statistics import fmean
 from typing import NamedTuple
 
 from ksched.report.analysis.limits import TOLERANCES, WORK, Limit, Limits, Tolerance
-from ksched.report.analysis.measures import PolicyRecord, Readings
+from ksched.report.analysis.measures import PolicyRecord, Readings, Records
 from ksched.report.analysis.risks import Harm, exceeded_harm, mean_harms
 from ksched.report.analysis.rules import Conflict, Violation, broken_rule, conflict_between
 from ksched.report.analysis.work import Work
@@ -135,6 +135,29 @@ def judge(
     return next(breaches(own, other, metric, limits, baseline), None)
 
 
+class Eligibility:
+    """Applies a table of ``limits`` to the ``records`` of a comparison's policies."""
+
+    def __init__(self, records: Records, limits: Limits, baseline: str) -> None:
+        self.records = records
+        self.limits = limits
+        self._baseline = baseline
+        self._gaps: dict[tuple[object, ...], Gap | None] = {}
+
+    def gap(
+        self, policy: str, other: str, workload: str, metric: Metric | None, *, with_limits: bool = True
+    ) -> Gap | None:
+        """Judge a policy's gain on another in a metric. Without the limits, only rules and less work count."""
+        limits = self.limits if with_limits else Limits(work=self.limits.work)
+        # Hundreds of metrics share a few judgements.
+        applying = tuple(row.applies_to(metric) for row in limits.rows)
+        name = (policy, other, workload, applying, metric is not None and metric.name in COUNTS_OF_JOBS)
+        if name not in self._gaps:
+            own, theirs, baseline = (self.records.of(side, workload) for side in (policy, other, self._baseline))
+            self._gaps[name] = judge(own, theirs, metric, limits, baseline)
+        return self._gaps[name]
+
+
 def less_work(own: Work, other: Work, metric: Metric | None, allowed: Tolerance) -> Shortfall | None:
     """Return the first measure in which a policy did less work than another, and than the user allows."""
 
@@ -166,7 +189,7 @@ def breaches(
     seeds = own.common_seeds(other)
     baseline = baseline or other
     for limit in limits.rows:
-        if limit.restricts is not None and (metric is None or metric.covers not in limit.restricts):
+        if not limit.applies_to(metric):
             continue
         readings = own.readings(limit, seeds)
         others = other.readings(limit, seeds)

@@ -15,7 +15,7 @@ from ksched.report.analysis.risks import risk_metrics
 from ksched.report.data.results import Run
 from ksched.report.metrics.delay import slowdown_past_deadlines
 from ksched.report.metrics.placement import preferences_met, untolerated_taints
-from ksched.report.metrics.registry import Covers, Metric, is_shipped
+from ksched.report.metrics.registry import Metric, is_shipped
 
 TOLERANCES = "risk_limits"
 BOUNDS = "limits"
@@ -23,8 +23,6 @@ TRAINING_BOUNDS = "tune.limits"
 WORK = "work_done"
 """The name of the limit on less work. It covers several measures, and is no metric."""
 
-_OF_CLUSTER: tuple[Covers, ...] = ("run", "arrivals", "total")
-_OF_ANYTHING: tuple[Covers, ...] = (*_OF_CLUSTER, "jobs")
 _FOLLOWS = {
     "service_outage_worst": ("service_outage",),
     "kills_worst": ("memory_evictions", "oom_kills"),
@@ -64,7 +62,7 @@ class Limit(NamedTuple):
         tolerances: A policy may be worse than the other by the largest of these.
         has_allowance: Whether the metric's own tolerance, which follows the size of the workload, is among them.
         bound: The worst acceptable value, whatever the other policy has.
-        restricts: The kinds of metrics in which a gain is subject to it; None if it holds even without a gain.
+        restricts: Tests a metric for whether a gain in it is subject to the limit; None if it holds without a gain.
     """
 
     key: str
@@ -73,7 +71,11 @@ class Limit(NamedTuple):
     tolerances: tuple[Tolerance, ...] = ()
     has_allowance: bool = False
     bound: float | Literal["baseline"] | None = None
-    restricts: tuple[Covers, ...] | None = None
+    restricts: Callable[[Metric], bool] | None = None
+
+    def applies_to(self, gain: Metric | None) -> bool:
+        """Return whether it holds for a policy that is ahead in a metric, or with None in no metric."""
+        return self.restricts is None or (gain is not None and self.restricts(gain))
 
     @property
     def is_lifted(self) -> bool:
@@ -88,25 +90,30 @@ class Limits(NamedTuple):
     work: Tolerance = Tolerance(0.0)
     stated: tuple[Limit, ...] = ()
 
-    def of_work(self) -> Limits:
-        """Return the limits that decide whether two values can be compared at all."""
-        return Limits(work=self.work)
-
 
 NO_LIMITS = Limits()
 """The table under which only rules and less work count."""
 
 
-def _default(metric: Metric, tolerance: Tolerance, restricts: tuple[Covers, ...]) -> Limit:
+def _default(metric: Metric, tolerance: Tolerance, restricts: Callable[[Metric], bool]) -> Limit:
     return Limit(f"{TOLERANCES}.{metric.name}", metric, tolerances=(tolerance,), restricts=restricts)
 
 
+def _is_any(metric: Metric) -> bool:
+    return True
+
+
+def _gains_by_waiting(metric: Metric) -> bool:
+    """Return whether delay can buy it: an idle cluster is cheap and balanced, and has every preferred node free."""
+    return metric.covers != "jobs" or metric.topic == "preferences"
+
+
 _OF_PREFERENCES = (
-    _default(preferences_met, Tolerance(5), _OF_ANYTHING),
-    _default(untolerated_taints, Tolerance(5), _OF_ANYTHING),
+    _default(preferences_met, Tolerance(5), _is_any),
+    _default(untolerated_taints, Tolerance(5), _is_any),
 )
-# An idle cluster is cheap and balanced. Long jobs would hide the waits in mean JCT, but not in slowdown.
-_OF_DELAY = _default(slowdown_past_deadlines, Tolerance(5, is_relative=True), _OF_CLUSTER)
+# Long jobs would hide the waits in mean JCT, but not in slowdown.
+_OF_DELAY = _default(slowdown_past_deadlines, Tolerance(5, is_relative=True), _gains_by_waiting)
 
 
 def limit_table(keys: Mapping[str, Any], known: Mapping[str, Metric], resolve: Resolve) -> Limits:

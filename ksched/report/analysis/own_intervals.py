@@ -38,5 +38,5 @@ def own_interval(
 
 def _has_paired_interval(comparison: Comparison, workload: str, key: Key) -> bool:
     """Return whether the parts or draws of a trace have passed the checks for an interval of some change."""
-    estimates = (comparison.estimate(policy, workload, *key) for policy in comparison.policies)
-    return any(estimate is not None and not math.isnan(estimate.typical.low) for estimate in estimates)
+    rows = (comparison.row(policy, workload, *key) for policy in comparison.policies)
+    return any(row is not None and not math.isnan(row["typical_lo"]) for row in rows)

@@ -16,15 +16,14 @@ from pathlib import Path
 from ksched.common.files import replacing
 from ksched.errors import InputError
 from ksched.report import statistics
-from ksched.report.analysis.comparison import pairs_and_estimates
-from ksched.report.analysis.estimates import Estimate
+from ksched.report.analysis.comparison import estimates_of
+from ksched.report.analysis.difference import Estimate
 from ksched.report.analysis.primary import find_name
 from ksched.report.analysis.reasons import NO_INTERVAL
 from ksched.report.data.opening import open_results
 from ksched.report.data.results import STOP_FILE
 from ksched.report.metrics.registry import Metric
 from ksched.report.page.numbers import scale
-from ksched.report.statistics import trace_bootstrap
 from ksched.report.statistics.power import LEAST
 
 _WIDTH = re.compile(r"\s*([0-9]*\.?[0-9]+)\s*(%?)\s*")
@@ -79,26 +78,24 @@ def judge(directory: Path, target: PrecisionTarget, seeds: Sequence[str], total:
     """Evaluate only the finished runs of ``seeds`` (of ``total`` in the file) and record the verdict in DIR/until.json.
     InputError when the baseline's mean is zero and the width relative to it."""
     results = open_results(directory).of_seeds(seeds)
-    pairs, estimates = pairs_and_estimates(results, {target.metric.name: target.metric})
-    if target.part:
-        pairs = pairs[pairs["part"] == target.part]
     states: dict[str, tuple[float, statistics.Precision]] = {}
     resampled: set[str] = set()
-    for (policy, workload, part), group in pairs.groupby(["policy", "workload", "part"], sort=False):
-        estimate = estimates.get((str(policy), str(workload), target.metric.name, str(part)))
-        base = math.nan if estimate is None else abs(estimate.found.baseline)
-        label = ", ".join(str(name) for name in (policy, workload, part) if name)
+    for estimate in estimates_of(results, target.metric):
+        if target.part not in ("", estimate.part):
+            continue
+        base = abs(estimate.other_value)
+        label = ", ".join(filter(None, [estimate.policy, estimate.workload, estimate.part]))
         if target.relative and base == 0:
             raise InputError(
                 f"{target.metric.title} is 0 under the baseline, so a relative width is undefined",
                 where="--until",
                 hint=f"give a width in {target.metric.unit or 'the unit of the metric'}, without the % sign",
             )
-        if estimate is not None:
-            width = target.width * base / 100 if target.relative else target.width
-            states[label] = (base, _as_displayed(statistics.enough(group["diff"].to_numpy(), width), estimate))
-            if estimate.found.method == trace_bootstrap.METHOD:
-                resampled.add(label)
+        width = target.width * base / 100 if target.relative else target.width
+        differences = [value - baseline for value, baseline in estimate.pairs.values()]
+        states[label] = (base, _as_displayed(statistics.enough(differences, width), estimate))
+        if estimate.is_resampled:
+            resampled.add(label)
     enough = bool(states) and all(state.enough for _, state in states.values())
     stop = Stop(enough, _text(target, states, len(seeds), total, enough))
     if resampled and all(state.enough or label in resampled for label, (_, state) in states.items()):

@@ -1,4 +1,4 @@
-"""Why a difference has no interval, or no verdict although it is significant."""
+"""The reasons for a verdict, or for the lack of one."""
 
 from __future__ import annotations
 
@@ -9,7 +9,16 @@ from ksched.report.statistics.trace_bootstrap import PARTS
 
 
 class Reason(StrEnum):
-    """What limits an estimate. The value is its wording, with which the ``note`` of a comparison's row begins."""
+    """Why a difference has its verdict. The value is its wording."""
+
+    # What the test shows.
+    SIGNIFICANT = "significant"
+    BARRED = "its leader may not win"
+    CHANCE = "not significant"
+    CORRECTED = "not significant after the correction for several tests"
+    FEW = "too few replicates"
+    MANY_TIES = "too many ties"
+    NOT_PRIMARY = "not tested"
 
     # The replicates have no spread.
     NO_PAIRS = statistics.NO_PAIRS
@@ -26,10 +35,11 @@ class Reason(StrEnum):
     NOT_IN_DRAWS = "no draw repeats the difference"
     CONGESTED = "over half of the waiting falls after the end of the job's period"
     UNTESTED_METRIC = "periods do not test this metric"
+    MIXED_REPLICATES = "draws of a recorded trace cannot be averaged with other replicates"
 
     # Objections to a significant change.
-    OPPOSITE_MEANS = "most replicates contradict the means"
-    OPPOSITE_REPLAY = "the whole replay points the other way"
+    OPPOSITE_MEANS = "most replicates point the other way"
+    OPPOSITE_RESOURCE = "another resource changes the other way"
     OPPOSITE_SETTINGS = "the settings disagree"
     NOT_OVERALL = "the jobs that are not measured offset it"
     FEW_INCIDENTS = "the difference comes from too few incidents in the trace"
@@ -47,5 +57,16 @@ NO_INTERVAL = (
     Reason.NOT_IN_DRAWS,
     Reason.CONGESTED,
     Reason.UNTESTED_METRIC,
+    Reason.MIXED_REPLICATES,
 )
 """With these, a difference has no interval, however many replicates there are."""
+OBJECTIONS = (
+    Reason.OPPOSITE_MEANS,
+    Reason.OPPOSITE_RESOURCE,
+    Reason.OPPOSITE_SETTINGS,
+    Reason.NOT_OVERALL,
+    Reason.FEW_INCIDENTS,
+    Reason.SAME_FAILURES,
+    Reason.TUNED_ON_TRACE,
+)
+"""With these, it has no verdict, however significant it is."""

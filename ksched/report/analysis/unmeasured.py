@@ -21,7 +21,7 @@ from ksched.report.data.measured_time import with_overrun
 from ksched.report.data.results import RunTables
 from ksched.report.data.windows import has_horizon, whole_replay
 from ksched.report.metrics.outcomes import TAILS
-from ksched.report.metrics.registry import REDUCED, JobMeans, Metric
+from ksched.report.metrics.registry import REDUCED, JobMeans, Metric, has_shipped_code
 
 CONFIRMED_SHARE = 0.5
 """The share of a difference of means that has to remain once all jobs count."""
@@ -64,7 +64,8 @@ def over_all_jobs(metrics: Iterable[Metric], run: RunTables) -> dict[tuple[str, 
     overrun = with_overrun(run)
     found = {}
     for metric in metrics:
-        quantity, _, statistic = metric.name.rpartition("_")
+        # Only the name of a built-in metric says what it is.
+        quantity, _, statistic = metric.name.rpartition("_") if has_shipped_code(metric) else ("", "", "")
         if quantity in _TIMES and (statistic == "mean" or (statistic in _STATISTICS and has_horizon(run))):
             covered, times = _times(metric, measured)
             if whole is not measured:

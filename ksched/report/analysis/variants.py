@@ -2,27 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
-from typing import NamedTuple
+from collections.abc import Collection, Mapping, Sequence
 
 import numpy as np
 import pandas as pd
 
 from ksched.common.significance import SIGNIFICANT
 from ksched.report import statistics
+from ksched.report.analysis.difference import Estimate, Sides
 from ksched.report.analysis.estimates import changes_of
 from ksched.report.data.results import POLICY_AXIS
-from ksched.report.metrics.registry import Metric
 from ksched.report.statistics.max_t import max_t
-from ksched.report.statistics.signed_ranks import TypicalChange
-from ksched.report.statistics.trace_bootstrap import TraceChange
-
-
-class PairedTest(NamedTuple):
-    """A policy's test against another. ``pairs`` has their two values, with a row for each seed."""
-
-    typical: TypicalChange
-    pairs: pd.DataFrame
 
 
 def variant_sets(cells: Mapping[tuple[str, str], Mapping[str, str]], focus: Collection[str]) -> list[list[str]]:
@@ -35,24 +25,25 @@ def variant_sets(cells: Mapping[tuple[str, str], Mapping[str, str]], focus: Coll
     return list(sets.values())
 
 
-def corrected_p(metric: Metric, tests: Mapping[str, PairedTest]) -> dict[str, float]:
-    """Correct the p-values of some variants against the same policy. Those that need no correction are left out."""
+def corrected_p(estimates: Sequence[Estimate]) -> dict[Sides, float]:
+    """Correct the p-values of some pairs of policies in one metric. Those that need no correction are left out."""
     # A variant that ties too often to be significant cannot cause a false verdict.
-    tests = {name: test for name, test in tests.items() if test.typical.smallest_p < SIGNIFICANT}
+    tests = [estimate for estimate in estimates if estimate.typical.smallest_p < SIGNIFICANT]
     if len(tests) < 2:
         return {}
-    changes = pd.DataFrame({name: changes_of(metric, test.pairs)[0] for name, test in tests.items()})
-    own_p = [test.typical.p for test in tests.values()]
+    changes = pd.concat([changes_of(test.metric, test.pairs)[0] for test in tests], axis=1)
+    own_p = [test.typical.p for test in tests]
 
     # Variants with the same results are one test.
     results = np.vstack([own_p, changes.fillna(0.0).to_numpy()])
     distinct, positions = np.unique(results, axis=1, return_inverse=True)
     if distinct.shape[1] < 2:
         return {}
-    if any(isinstance(test.typical, TraceChange) for test in tests.values()):
+    if any(test.is_resampled for test in tests):
         # Draws share the luck of their trace, so their signs cannot be flipped. Their p-values have no floor, which
         # is what rules out Holm's method for a few independent replicates.
         corrected = np.asarray(statistics.holm(distinct[0].tolist()))
     else:
         corrected = np.maximum(distinct[0], max_t(distinct[1:]))
-    return dict(zip(tests, corrected[positions.ravel()].tolist(), strict=True))
+    sides = [(test.policy, test.other) for test in tests]
+    return dict(zip(sides, corrected[positions.ravel()].tolist(), strict=True))

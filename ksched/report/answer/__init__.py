@@ -2,11 +2,11 @@
 
 - ``record.py``: the answer as plain values.
 - ``building.py``: the one function that builds it, ``build_answer``. ``Comparison.answer`` caches its result.
-- ``sentences.py``: every sentence of the headline.
+- ``sentences.py``: the lines of the headline, which only format verdicts.
 - ``columns.py``: the metric of the headline.
 - ``guardrails.py``: the rows of the summary table, and the regressions among them.
 - ``differences.py``: a policy against the baseline or a rival, and the bound and the record beside them.
-- ``grid_estimates.py``: the one difference over all workloads, and the policies that lead.
+- ``matchups.py``: a policy against each of its opponents, over all workloads.
 - ``crossings.py``: where a swept policy crosses the baseline.
 - ``assumptions.py``: what the runs took for granted.
 - ``validity.py``: the warnings.

@@ -16,17 +16,10 @@ from ksched.question import OF_NODES_IN_USE, SNAPSHOT, TRAFFIC, autoscaling_of, 
 from ksched.report.analysis.advantages import foresight
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.diagnosis import suspensions
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.analysis.power_model import PowerModel, power_model
 from ksched.report.analysis.recorded import MATCHING_SHARE, mismatches
-from ksched.report.answer.record import (
-    Assumptions,
-    Finding,
-    GuessedBound,
-    IdlePower,
-    MetricColumn,
-    Mismatch,
-    Rollout,
-)
+from ksched.report.answer.record import Assumptions, Finding, GuessedBound, IdlePower, Mismatch, Rollout
 from ksched.report.data.given_cluster import is_bought
 from ksched.report.data.measured_time import MOSTLY_LATE, measured_time, timeline_of
 from ksched.report.data.power import energy_options

@@ -8,8 +8,9 @@ import pandas as pd
 
 from ksched.question import OF_NODES_IN_USE, OF_NODES_PROVISIONED
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.analysis.primary import Key, keys_of
-from ksched.report.answer.record import MetricColumn
+from ksched.report.answer.differences import from_baseline
 
 PREFERENCES = ("preferences_met", "untolerated_taints")
 _BEFORE_STATE = ("scheduled_pods", "job_completion_mean", "job_wait_p95")
@@ -22,7 +23,7 @@ HEADLINES = 6
 
 def columns_of(comparison: Comparison, keys: Iterable[Key]) -> list[MetricColumn]:
     """Return a column for each of some metrics that has a value. A mean that is no count gives way to its total."""
-    shown = [(comparison._totals.get(metric, metric), part) for metric, part in keys]
+    shown = [(comparison._differences.totals.get(metric, metric), part) for metric, part in keys]
     defined = [key for key in dict.fromkeys(shown) if key in comparison.defined]
     return [MetricColumn(metric, part, comparison.metrics[metric].heading(part)) for metric, part in defined]
 
@@ -81,8 +82,8 @@ def answer_column(comparison: Comparison) -> MetricColumn:
             return column
     # Policies that tie in the windows may differ in the jobs outside them.
     for column in candidates:
-        estimates = (comparison.estimate(*at, column.metric, column.part) for at in cells_of(comparison))
-        if any(estimate and estimate.is_contradicted for estimate in estimates):
+        differences = (from_baseline(comparison, *cell, column) for cell in cells_of(comparison))
+        if any(difference and difference.overall for difference in differences):
             return column
     return (candidates or columns)[0]
 

@@ -7,9 +7,10 @@ from itertools import pairwise
 
 from ksched.report.analysis.axes import AxisScale, axis_scales, is_decision_time, varied_axes
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.analysis.grid import joined
 from ksched.report.answer.differences import from_baseline
-from ksched.report.answer.record import Crossing, Curve, MetricColumn, SweepPoint
+from ksched.report.answer.record import Crossing, Curve, SweepPoint
 
 
 def curves_of(comparison: Comparison, column: MetricColumn, subjects: Sequence[str]) -> tuple[Curve, ...]:
@@ -62,4 +63,5 @@ def _crossings(points: Sequence[SweepPoint]) -> tuple[Crossing, ...]:
 
 
 def _sign_changes(points: Sequence[SweepPoint]) -> tuple[Crossing, ...]:
-    return tuple(Crossing(before, after) for before, after in pairwise(points) if before.is_above != after.is_above)
+    steps = (Crossing(before, after) for before, after in pairwise(points))
+    return tuple(step for step in steps if step.before.difference.is_higher != step.after.difference.is_higher)

@@ -10,15 +10,16 @@ import math
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from statistics import fmean
 
 from ksched.common import features
-from ksched.question import FILL, IDLE, MEAN_JCT, MEAN_WAIT, NODES_IN_USE, UNSCHEDULED
-from ksched.report.analysis.comparison import Comparison, gap_between
+from ksched.question import IDLE, MEAN_JCT, MEAN_WAIT, NODES_IN_USE, UNSCHEDULED
+from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.difference import Difference, MetricColumn
 from ksched.report.analysis.primary import Key, keys_of
 from ksched.report.answer.columns import PREFERENCES, cells_of, columns_of
-from ksched.report.answer.differences import between, is_marked_incomparable
+from ksched.report.answer.differences import between, is_marked
 from ksched.report.answer.leaders import is_unfit
-from ksched.report.answer.record import Difference, MetricColumn, Significance
 from ksched.report.metrics.outcomes import is_since_release
 from ksched.report.metrics.registry import Guardrail
 
@@ -189,50 +190,41 @@ def _is_tested_apart(comparison: Comparison, row: MetricColumn, headline: Metric
 def regressions(
     comparison: Comparison, policy: str, other: str, workload: str, rows: Sequence[MetricColumn]
 ) -> list[Difference]:
-    """List the rows in which a policy is worse than another, however slightly, the largest loss first.
+    """List the rows in which a policy is notably worse than another on a workload, or with "" on any of them.
 
-    A change that is incomparable is no regression.
+    The largest loss comes first. A change that is marked as no win is no regression.
     """
     worse = []
     for row in rows:
         difference = between(comparison, policy, other, workload, row)
         if difference is None:
             continue
-        counted = difference.overall or difference
-        if counted.is_worse and _can_decide(comparison, difference):
-            worse.append(_with_share(comparison, difference))
+        parts = [_with_share(comparison, one) for one in (difference, *difference.cells)]
+        losses = [one for one in parts if (one.overall or one).is_worse and not is_marked(comparison, one)]
+        if shares := [loss.share for loss in losses if loss.is_notable]:
+            worse.append(replace(difference, share=max(shares)))
     return sorted(worse, key=lambda difference: -difference.share)
 
 
-def _can_decide(comparison: Comparison, loss: Difference) -> bool:
-    """Return whether the other side may win the row in which a policy has a loss."""
-    if loss.other != comparison.baseline:
-        gap = gap_between(comparison, loss.other, loss.policy, loss.workload, loss.metric, comparison._limits.of_work())
-        return comparison.question.topic is FILL or gap is None
-    row = comparison.row(loss.policy, loss.workload, loss.metric.name, loss.part)
-    assert row is not None
-    return not is_marked_incomparable(comparison, row)
-
-
 def largest_gain(comparison: Comparison, result: Difference, rows: Sequence[MetricColumn]) -> Difference | None:
-    """Find the row in which a policy gains most, on the workload of its ``result``."""
-    if is_unfit(comparison, result.policy, result.workload, result.column):  # less work improves most rows
+    """Find the row in which a policy gains most on the opponent of its ``result``."""
+    # Less work improves most rows.
+    if any(is_unfit(comparison, result.policy, workload, result.column) for workload in comparison.workloads):
         return None
     gains = []
     for row in rows:
         difference = between(comparison, result.policy, result.other, result.workload, row)
-        if difference is None or difference.is_worse or difference.is_zero:
-            continue
-        if difference.overall or not difference.is_comparable or difference.evidence.significance is Significance.OPEN:
-            continue
-        gains.append(_with_share(comparison, difference))
+        if difference is not None and difference.is_comparable and not (difference.is_worse or difference.overall):
+            gains.append(_with_share(comparison, difference))
     return max((gain for gain in gains if gain.is_notable), key=lambda gain: gain.share, default=None)
 
 
 def _with_share(comparison: Comparison, difference: Difference) -> Difference:
     counted = difference.overall or difference
-    whole = reference_size(comparison, difference.workload, difference.column, [counted.value, counted.other_value])
-    return replace(difference, share=abs(counted.value - counted.other_value) / whole)
+    values = [counted.value, counted.other_value]
+    workloads = [cell.workload for cell in difference.cells or [difference]]
+    whole = fmean(reference_size(comparison, workload, difference.column, values) for workload in workloads)
+    return replace(difference, share=abs(counted.value - counted.other_value) / (whole or 1))
 
 
 def reference_size(comparison: Comparison, workload: str, row: MetricColumn, values: Sequence[float]) -> float:

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from statistics import fmean
 
 from ksched.report import statistics
 from ksched.report.analysis.comparison import Comparison, gap_between
-from ksched.report.analysis.judge import Gap, Shortfall
-from ksched.report.analysis.limits import Limits
-from ksched.report.analysis.rules import Conflict
-from ksched.report.answer.record import MetricColumn
+from ksched.report.analysis.difference import MetricColumn
+from ksched.report.analysis.judge import Shortfall
+from ksched.report.analysis.reasons import OBJECTIONS
+from ksched.report.answer.differences import bar_of, between
 
 MIN_WORKLOADS = 5
 MIN_POLICIES = 3
+Check = Callable[[Comparison, str, str, MetricColumn], object]
+"""Returns a true value if a policy is disqualified on a workload."""
 
 
 def focused_policies(comparison: Comparison) -> list[str]:
@@ -24,16 +27,10 @@ def focused_policies(comparison: Comparison) -> list[str]:
     return [policy for policy in comparison.policies if policy in matching and policy in compared]
 
 
-def bar_of(comparison: Comparison, policy: str, workload: str, column: MetricColumn) -> Gap | None:
-    """Return what would keep a policy's gain on the baseline in a metric from being a win."""
-    return gap_between(comparison, policy, comparison.baseline, workload, comparison.metrics[column.metric])
-
-
 def is_unfit(comparison: Comparison, policy: str, workload: str, column: MetricColumn) -> bool:
     """Return whether a policy's value cannot be compared with the baseline's, whatever the limits are."""
     metric = comparison.metrics[column.metric]
-    limits = Limits(work=comparison._limits.work)
-    return gap_between(comparison, policy, comparison.baseline, workload, metric, limits) is not None
+    return gap_between(comparison, policy, comparison.baseline, workload, metric, with_limits=False) is not None
 
 
 def gains(comparison: Comparison, workload: str, column: MetricColumn) -> dict[str, float]:
@@ -43,45 +40,73 @@ def gains(comparison: Comparison, workload: str, column: MetricColumn) -> dict[s
     return {policy: sign * row["diff"] for policy, row in rows.items() if row is not None}
 
 
-def standings(comparison: Comparison, workload: str, column: MetricColumn) -> list[str]:
-    """Order the policies other than the baseline, the best first. Those that are unfit come last.
+def best_first(
+    comparison: Comparison,
+    policies: Iterable[str],
+    column: MetricColumn,
+    workloads: Sequence[str],
+    check: Check = is_unfit,
+) -> list[str]:
+    """Order some policies by their mean gain on the baseline. Those that fail a check on most workloads come last.
 
-    A metric without a direction ranks nothing, so its policies keep their order.
+    Means over different workloads rank nothing, so a policy that lacks a value follows those that have all.
+    A metric without a direction leaves the order as it is.
     """
-    gain = gains(comparison, workload, column)
     if comparison.metrics[column.metric].better == "none":
-        return list(gain)
-    return sorted(gain, key=lambda policy: (is_unfit(comparison, policy, workload, column), -gain[policy]))
+        return list(policies)
+    by_workload = [{comparison.baseline: 0.0, **gains(comparison, workload, column)} for workload in workloads]
+
+    def rank(policy: str) -> tuple[bool, int, float]:
+        own = [gain[policy] for gain in by_workload if policy in gain]
+        return mostly_fails(comparison, policy, column, workloads, check), -len(own), -fmean(own or [0.0])
+
+    return sorted(policies, key=rank)
+
+
+def mostly_fails(
+    comparison: Comparison, policy: str, column: MetricColumn, workloads: Sequence[str], check: Check
+) -> bool:
+    """Return whether a policy fails a check on most of some workloads."""
+    failed = [workload for workload in workloads if check(comparison, policy, workload, column)]
+    return 2 * len(failed) > len(workloads)
+
+
+def standings(comparison: Comparison, workload: str, column: MetricColumn) -> list[str]:
+    """Order the policies that have a value on a workload, without the baseline."""
+    return best_first(comparison, gains(comparison, workload, column), column, [workload])
 
 
 def overtakers(
     comparison: Comparison, workload: str, column: MetricColumn, leader: str, rivals: Iterable[str]
 ) -> list[str]:
-    """List the rivals that catch up with ``leader`` or pass it once the jobs that are not measured count."""
-    sign = -1 if comparison.metrics[column.metric].better == "lower" else 1
-    measured = {comparison.baseline: 0.0, **gains(comparison, workload, column)}
-    overall = dict(measured)
-    for policy in measured:
-        estimate = comparison.estimate(policy, workload, column.metric, column.part)
-        if estimate and estimate.whole:
-            overall[policy] = sign * (estimate.whole.value - estimate.whole.baseline)
-    if leader not in measured:
-        return []
+    """List the rivals on which the jobs that are not measured undo the lead of a policy."""
+    differences = (between(comparison, leader, rival, workload, column) for rival in rivals)
+    return [one.other for one in differences if one is not None and one.overall and not one.is_worse]
 
-    def overtakes(rival: str) -> bool:
-        if (measured[rival], overall[rival]) == (measured[leader], overall[leader]):
-            return False
-        return measured[rival] <= measured[leader] and overall[rival] >= overall[leader]
 
-    return [rival for rival in rivals if rival in measured and overtakes(rival)]
+def leading(comparison: Comparison, column: MetricColumn) -> tuple[str, ...]:
+    """List the best policy over all workloads, and those that are not significantly behind it; none if that is all."""
+    workloads = comparison.workloads
+    if len(comparison.policies) < MIN_POLICIES or comparison.metrics[column.metric].better == "none":
+        return ()
+    leader, *others = best_first(comparison, comparison.policies, column, workloads, bar_of)
+    if mostly_fails(comparison, leader, column, workloads, bar_of) or mostly_did_less(comparison, leader, others):
+        return ()
+    pairs = [(leader, other) for other in others]
+    results = list(filter(None, (between(comparison, *pair, "", column, pairs) for pair in pairs)))
+    # A lead with an objection is no tie.
+    if all(one.verdict != "better" for one in results) or any(one.decision.reason in OBJECTIONS for one in results):
+        return ()
+    level = [one.other for one in results if one.verdict != "better"]
+    level = [other for other in level if not mostly_fails(comparison, other, column, workloads, bar_of)]
+    return (leader, *(other for other in level if not mostly_did_less(comparison, other, comparison.policies)))
 
 
 def mostly_did_less(comparison: Comparison, policy: str, others: Sequence[str]) -> bool:
     """Test whether a policy did less work than one of some others on more workloads than the reverse."""
-    limits = Limits(work=comparison._limits.work)
 
     def count_behind(one: str, other: str) -> int:
-        gaps = (gap_between(comparison, one, other, workload, None, limits) for workload in comparison.workloads)
+        gaps = (gap_between(comparison, one, other, name, None, with_limits=False) for name in comparison.workloads)
         return sum(isinstance(gap, Shortfall) for gap in gaps)
 
     return any(count_behind(policy, other) > count_behind(other, policy) for other in others)
@@ -100,7 +125,8 @@ def ranks(comparison: Comparison, column: MetricColumn) -> statistics.RankCompar
     sign = 1 if better == "lower" else -1
     complete = []
     for workload in comparison.workloads:
-        if any(isinstance(bar_of(comparison, policy, workload, column), Conflict) for policy in comparison.policies):
+        bars = (bar_of(comparison, policy, workload, column) for policy in comparison.policies)
+        if any(bar is not None and bar.is_mutual for bar in bars):
             continue
         keys = [
             (

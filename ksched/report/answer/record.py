@@ -6,203 +6,18 @@ import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-from ksched.common.significance import fewest_replicates
 from ksched.common.warning_record import WarningRecord, warning_line
 from ksched.report.analysis.diagnosis import Refusals
-from ksched.report.analysis.judge import Breach, Gap
+from ksched.report.analysis.difference import Bar, Difference, MetricColumn
 from ksched.report.analysis.power_model import PowerModel
+from ksched.report.analysis.reasons import Reason
 from ksched.report.analysis.recorded import MATCHING_SHARE, is_clearly_nearer
 from ksched.report.analysis.risks import Harm
 from ksched.report.analysis.rules import MissingInput
-from ksched.report.analysis.ties import is_tie
-from ksched.report.metrics.registry import COUNTED, Metric, without_code
-from ksched.report.page.numbers import FEW, Change, rounds_away
 
-SMALL_CHANGE = 0.05
-"""A relative change below this is noise, if its interval includes zero."""
 MAX_NAMED_REGRESSIONS = 2
-_MIN_NOTABLE_DELAY = 0.01
-"""As a share of the mean JCT. Ten seconds are no trade-off for jobs that run for an hour."""
-
-
-@dataclass(frozen=True)
-class MetricColumn:
-    """A metric, or a part of one, with its heading."""
-
-    metric: str
-    part: str
-    title: str
-
-
-class Significance(Enum):
-    """What the test of a difference has shown."""
-
-    EQUAL = "the same in every pair"
-    SHOWN = "holds after the correction for the number of metrics tested"
-    LIKELY = "the interval leaves zero out, but the corrected test does not, or the metric was not tested"
-    OPEN = "the interval has zero in it"
-    CONTRADICTED = "the interval leaves zero out, but there is an objection"
-    ONE_SEED = "a single pair has no interval"
-    FEW = "too few replicates for an interval"
-    ONE_RUN = "all seeds give the same run"
-    ONE_REPLAY = "windows, and some periods or draws of a trace, have no interval"
-    UNTESTED = "a difference from a rival has no interval"
-
-
-@dataclass(frozen=True)
-class Evidence:
-    """The test of a difference.
-
-    Attributes:
-        significance: What it has shown.
-        reason: The objection to a significant change, or why there can be no interval.
-        replicates: The number of pairs. ``wins``, ``ties`` and ``losses`` count them; higher wins a descriptive metric.
-        typical: The test's own estimate with its 95% confidence interval, if it has one. It is the typical change in
-            one replicate, which can differ from the change between the two values.
-        is_resampled: Whether the replicates are draws from a recorded trace. The interval is then that of the trace's
-            own change, and the counts are no evidence.
-        p_holm: The p-value after the correction for ``tests`` tests; NaN if the metric was not tested.
-        p_variants: The p-value after the correction for the number of ``variants``; NaN if it needs none.
-    """
-
-    significance: Significance
-    reason: str = ""
-    replicates: int = 1
-    wins: int = 0
-    ties: int = 0
-    losses: int = 0
-    typical: Change | None = None
-    is_resampled: bool = False
-    p_holm: float = math.nan
-    tests: int = 0
-    p_variants: float = math.nan
-    variants: int = 1
-
-    @property
-    def needed(self) -> int:
-        """How many replicates have to differ for a verdict, if fewer do; otherwise 0."""
-        is_tested = self.significance in (Significance.OPEN, Significance.LIKELY) and not math.isnan(self.p_holm)
-        if self.significance is not Significance.FEW and (self.is_resampled or not is_tested):
-            return 0
-        needed = fewest_replicates(max(self.tests, 1))
-        if self.replicates < needed:
-            return needed
-        # Where the replicates disagree, the ties are not what prevents a verdict.
-        return needed if self.replicates - self.ties < needed and not (self.wins and self.losses) else 0
-
-
-@dataclass(frozen=True)
-class Difference:
-    """A policy against another, in one metric on one workload.
-
-    Attributes:
-        value: The value under ``policy``, as ``other_value`` is that under ``other``.
-        verdict: As in :class:`Comparison`.
-        is_comparable: False if the side that it favours may not win. ``bar`` then says why, if it is a primary metric.
-        overall: The same over all jobs, if those that are not measured undo it.
-        share: The size of a regression or gain, on the scale of the trade-off chart; NaN for other differences.
-        is_of_subset: Whether the values leave out jobs that only one side started or finished.
-    """
-
-    policy: str
-    other: str
-    workload: str
-    metric: Metric = field(repr=False)
-    part: str
-    value: float
-    other_value: float
-    verdict: str
-    evidence: Evidence
-    is_comparable: bool = True
-    overall: Difference | None = None
-    share: float = field(default=math.nan, compare=False)
-    is_of_subset: bool = field(default=False, compare=False)
-    bar: Bar | None = field(default=None, compare=False)
-
-    def __getstate__(self) -> dict[str, Any]:
-        # A metric's function may be a closure, or live in a file that another process lacks.
-        return vars(self) | {"metric": without_code(self.metric)}
-
-    def __deepcopy__(self, memo: object) -> Difference:
-        return self  # it is immutable, and so keeps its metric's code
-
-    @property
-    def column(self) -> MetricColumn:
-        """Its metric, as a column of a table."""
-        return MetricColumn(self.metric.name, self.part, self.metric.heading(self.part))
-
-    @property
-    def unit(self) -> str:
-        """The unit of its values."""
-        return self.metric.unit_of(self.part)
-
-    @property
-    def change(self) -> Change:
-        """The change between the two values: in percent, or as a difference of percentages or from zero."""
-        difference = self.value - self.other_value
-        if self.metric.unit == "%" or not self.other_value:
-            return Change(difference)
-        return Change(100 * difference / abs(self.other_value), is_relative=True)
-
-    @property
-    def readable_change(self) -> Change:
-        """The :attr:`change`, unless a count more than doubles: "5 more nodes freed" says more than "250% more"."""
-        if self.unit in COUNTED and self.change.size > 100:
-            return Change(self.value - self.other_value)
-        return self.change
-
-    @property
-    def is_zero(self) -> bool:
-        """Whether the values differ by no more than a rounding error, or the resolution of the clock."""
-        return is_tie(self.metric, self.value, self.other_value)
-
-    @property
-    def is_tie(self) -> bool:
-        """Whether the values differ by less than 0.01%, and no test tells them apart."""
-        is_tiny = abs(self.value - self.other_value) < FEW / 100 * abs(self.other_value)
-        return self.is_zero or (is_tiny and self.evidence.significance is not Significance.SHOWN)
-
-    @property
-    def is_noise(self) -> bool:
-        """Whether it rounds away at three digits, or is small and has an interval that includes zero."""
-        if self.overall:  # the interval is that of the measured jobs
-            return rounds_away(self.overall.value, self.overall.other_value)
-        if rounds_away(self.value, self.other_value):
-            return True
-        is_small = abs(self.value - self.other_value) < SMALL_CHANGE * abs(self.other_value)
-        return is_small and self.evidence.significance is Significance.OPEN
-
-    @property
-    def is_negligible(self) -> bool:
-        """Whether both values are shares below 0.01%, which no headline spells out."""
-        return self.unit == "%" and max(abs(self.value), abs(self.other_value)) < FEW
-
-    @property
-    def is_notable(self) -> bool:
-        """Whether a regression is worth naming in a sentence."""
-        if self.is_noise or self.is_negligible:
-            return False
-        is_delay = self.unit == "s" and self.metric.allowance is None
-        return not (is_delay and self.share < _MIN_NOTABLE_DELAY)
-
-    @property
-    def breach(self) -> Breach | None:
-        """The limit that makes it a trade-off."""
-        return self.bar.gap if self.bar and isinstance(self.bar.gap, Breach) else None
-
-    @property
-    def is_void(self) -> bool:
-        """Whether the two values cannot be compared. Those of a trade-off can."""
-        return not self.is_comparable and self.breach is None
-
-    @property
-    def is_worse(self) -> bool:
-        """Whether the value is worse than the other, significantly or not."""
-        if self.is_zero or self.metric.better == "none":
-            return False
-        return (self.value > self.other_value) == (self.metric.better == "lower")
 
 
 class PatchNote(NamedTuple):
@@ -244,37 +59,25 @@ class Finding:
 
     Attributes:
         result: Its difference from the baseline in the metric of the answer.
-        costs: The rows of the summary table in which it is worse than the baseline, the largest regression first.
-        rival: Its difference from the best other policy, if that has to be stated.
-        is_offset: Whether the jobs that are not measured undo its lead, or that of the baseline.
         outlasts_periods: Whether separate periods show less than half of the whole change.
-        opposite: Its difference in another resource of the capacity, if that has the other sign. Then it has no winner.
         recorded: The value in the cluster's own record; NaN without one.
         placed_again: The policy's value once all pods have been placed again; NaN unless that was replayed too.
-        rival_costs: The costs in which it is worse than a rival that it does not lose to, unless they are noise.
         chosen_from: The number of variants of which it is the best.
         harms: The services that are worse off than under the baseline, the most harmed first; None without services.
         patches: What its requests alone give, if it rolled out any.
         measured_risks: The policy's value in each risk metric that has one. Only these can be said not to have risen.
-        gain: The row in which a policy under study gains most, if its result is worse or unchanged.
-        is_rival_stronger: Whether the rival beats the baseline too, so that a gain has to be stated against the rival.
+        has_higher_risk: Whether one of them is notably worse, as when losses too small to name a service add up.
     """
 
     result: Difference
-    costs: tuple[Difference, ...] = ()
-    rival: Difference | None = None
-    is_offset: bool = False
     outlasts_periods: bool = False
-    opposite: Difference | None = None
     recorded: float = math.nan
     placed_again: float = math.nan
-    rival_costs: tuple[Difference, ...] = ()
     chosen_from: int = 1
     harms: tuple[Harm, ...] | None = None
     patches: Patches | None = None
     measured_risks: Mapping[str, float] = field(default_factory=dict)
-    gain: Difference | None = None
-    is_rival_stronger: bool = False
+    has_higher_risk: bool = False
 
     @property
     def matches_record(self) -> bool:
@@ -282,40 +85,21 @@ class Finding:
         is_close = abs(self.result.value - self.recorded) <= MATCHING_SHARE * self.recorded
         return is_close and is_clearly_nearer(self.recorded, self.result.value, self.result.other_value)
 
-    @property
-    def named_costs(self) -> list[Difference]:
-        """The two largest regressions, which the headline names. The table has them all."""
-        largest: dict[str, Difference] = {}
-        breach = self.result.breach
-        for cost in self.costs:
-            # The result itself names the limit that it breaks.
-            if cost.is_notable and not (breach and breach.metric == cost.metric.name):
-                largest.setdefault(cost.metric.name, cost)  # wasted GPU and CPU time are the same work
-        return list(largest.values())[:MAX_NAMED_REGRESSIONS]
 
-
-class GridResult(NamedTuple):
-    """A policy against another, over all workloads.
+class Matchup(NamedTuple):
+    """A policy against one opponent, over all workloads. It is one line of the summary.
 
     Attributes:
-        difference: The difference between the two policies' means over the workloads, and its test.
-        cells: The difference on each workload.
-        covered: Their number. A workload is left out if one of the two has no value on it.
-        replicate_name: What the test is across, such as "draw" or "trace".
+        result: Their difference in the primary metric.
+        regressions: The notable ones among the rows in which the policy is worse, the largest first.
+        gain: The row in which a policy under study gains most, if its result is worse or unchanged.
         depends_on: The axes that decide which policy is ahead, unless most workloads agree with the mean.
     """
 
-    difference: Difference
-    cells: tuple[Difference, ...]
-    covered: int
-    replicate_name: str
+    result: Difference
+    regressions: tuple[Difference, ...] = ()
+    gain: Difference | None = None
     depends_on: tuple[str, ...] = ()
-
-    @property
-    def opposite(self) -> list[Difference]:
-        """The cells whose difference has the other sign than the mean's."""
-        is_higher = self.difference.value > self.difference.other_value
-        return [cell for cell in self.cells if not cell.is_zero and (cell.value > cell.other_value) != is_higher]
 
 
 class SweepPoint(NamedTuple):
@@ -325,14 +109,9 @@ class SweepPoint(NamedTuple):
     difference: Difference
 
     @property
-    def is_above(self) -> bool:
-        """Whether the metric is higher than under the baseline."""
-        return self.difference.value > self.difference.other_value
-
-    @property
     def is_significant(self) -> bool:
         """Whether the difference has a verdict."""
-        return self.difference.evidence.significance is Significance.SHOWN
+        return self.difference.decision.reason in (Reason.SIGNIFICANT, Reason.BARRED)
 
 
 class Crossing(NamedTuple):
@@ -370,16 +149,6 @@ class Curve(NamedTuple):
     def policies(self) -> set[str]:
         """The policies or variants of its points."""
         return {point.difference.policy for point in self.points}
-
-
-class Bar(NamedTuple):
-    """Why a policy cannot win against another, on the first of some workloads; or the work that its win costs."""
-
-    policy: str
-    other: str
-    gap: Gap
-    workloads: tuple[str, ...]
-    is_trade_off: bool = False
 
 
 class Mismatch(NamedTuple):
@@ -537,8 +306,8 @@ class Answer:
         warnings: What may make the result wrong, the most important first. Each has a ``kind`` and a ``text``.
         curves: The sweeps of a decision time, and the other sweeps that cross the baseline.
         missing_inputs: What policies read and the workloads lack. These policies get no verdict.
-        grid_results: With several workloads, each policy of the summary against the baseline and against its best
-            rival. The stronger of the two comes first.
+        matchups: Each policy of the summary against the baseline, the default profile and its best rival.
+        only_within_limits: The one policy that meets the limits which the user set, if no other does.
         workload_noun: What a workload is: a "workload" if only the traces differ, and otherwise a "setting".
         best_built_in: The strongest of the ``panel_size`` built-in policies that were replayed. It is empty if they
             were ranked only on a part of the workload, or if several tie.
@@ -571,7 +340,8 @@ class Answer:
     warnings: tuple[WarningRecord, ...] = ()
     curves: tuple[Curve, ...] = ()
     missing_inputs: tuple[MissingInput, ...] = ()
-    grid_results: tuple[GridResult, ...] = ()
+    matchups: tuple[Matchup, ...] = ()
+    only_within_limits: str = ""
     workload_noun: str = "workload"
     best_built_in: str = ""
     panel_size: int = 0
@@ -582,6 +352,11 @@ class Answer:
     def policies(self) -> list[str]:
         """The policies that it is about."""
         return list(dict.fromkeys(finding.result.policy for finding in self.findings))
+
+    @property
+    def grid_results(self) -> tuple[Matchup, ...]:
+        """The ``matchups``, if there are several workloads."""
+        return self.matchups if len(self.workloads) > 1 else ()
 
     def __str__(self) -> str:
         from ksched.report.answer.sentences import headline

@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.answer.differences import between
-from ksched.report.answer.grid_estimates import GridEstimates
+from ksched.report.analysis.difference import Difference, MetricColumn
+from ksched.report.answer.differences import bar_of, between
 from ksched.report.answer.guardrails import regressions, trade_off_metrics
-from ksched.report.answer.leaders import bar_of, gains, mostly_did_less
-from ksched.report.answer.record import Difference, MetricColumn
+from ksched.report.answer.leaders import best_first, gains, mostly_did_less
 from ksched.report.data.results import POLICY_AXIS
 
 
@@ -42,15 +41,9 @@ def best_of(comparison: Comparison, policies: Sequence[str], column: MetricColum
         for policy in policies:
             barred[policy] += policy not in gain or bar_of(comparison, policy, workload, column) is not None
 
-    winners = set()
-    if len(workloads) > 1:
-        order = GridEstimates(comparison, column).best_first(policies)
-    else:
-        order = sorted(policies, key=lambda policy: (barred[policy], policy not in gain, -gain.get(policy, 0.0)))
-        for policy in policies:
-            row = comparison.row(policy, workloads[0], column.metric, column.part)
-            if row is not None and row["verdict"] == "better" and not barred[policy]:
-                winners.add(policy)
+    order = best_first(comparison, policies, column, workloads, bar_of)
+    results = (between(comparison, policy, comparison.baseline, "", column) for policy in policies)
+    winners = {one.policy for one in results if one and one.verdict == "better" and len(workloads) == 1}
 
     standing = {policy: (mostly_did_less(comparison, policy, policies), policy not in winners) for policy in policies}
     leader, *others = sorted(order, key=standing.__getitem__)
@@ -79,5 +72,4 @@ def costs_against(
     comparison: Comparison, policy: str, other: str, workload: str, answer: MetricColumn
 ) -> list[Difference]:
     """List the notable regressions of a policy against another, the largest first."""
-    worse = regressions(comparison, policy, other, workload, trade_off_metrics(comparison, answer))
-    return [regression for regression in worse if regression.is_notable]
+    return regressions(comparison, policy, other, workload, trade_off_metrics(comparison, answer))

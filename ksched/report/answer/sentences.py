@@ -1,14 +1,12 @@
-"""Every sentence of the headline: the result, the evidence and the trade-off, and then what qualifies them.
+"""The lines of the headline: one for each opponent, in one form for each verdict, and then the notes.
 
-These functions see only the :class:`Answer`. None of them claims more than its evidence allows.
+These functions see only the :class:`Answer`, and decide nothing.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
-from itertools import pairwise
+from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from ksched.common.nouns import count, first_of
@@ -16,27 +14,11 @@ from ksched.common.power.draw import DEFAULT_ARCHITECTURE, UNKNOWN_GPU
 from ksched.common.power.options import published
 from ksched.common.significance import SIGNIFICANT, fewest_replicates
 from ksched.question import SUGGESTED_CELLS
-from ksched.report.analysis.comparison import INCOMPARABLE, TRADE_OFF
-from ksched.report.analysis.judge import Breach, Shortfall
+from ksched.report.analysis.difference import INCOMPARABLE, TRADE_OFF, VERDICTS, Bar, Difference
 from ksched.report.analysis.power_model import PowerModel
-from ksched.report.analysis.reasons import Reason
-from ksched.report.analysis.rules import INPUT_ADVICE, Conflict, Violation
-from ksched.report.answer.differences import VERDICTS
-from ksched.report.answer.record import (
-    MAX_NAMED_REGRESSIONS,
-    Answer,
-    Bar,
-    Curve,
-    Difference,
-    Evidence,
-    Finding,
-    GridResult,
-    IdlePower,
-    Obstacle,
-    Rollout,
-    Significance,
-    SweepPoint,
-)
+from ksched.report.analysis.reasons import NO_INTERVAL, OBJECTIONS, Reason
+from ksched.report.analysis.rules import INPUT_ADVICE
+from ksched.report.answer.record import Answer, Curve, Finding, IdlePower, Matchup, Obstacle, Rollout, SweepPoint
 from ksched.report.answer.service_sentences import monthly, no_loss, saving_of_patches, victims
 from ksched.report.metrics.registry import COUNTED
 from ksched.report.page.numbers import (
@@ -52,12 +34,10 @@ from ksched.report.page.numbers import (
     size_text,
 )
 
-MAX_WORDS = 80
-"""Of the paragraph above the summary table."""
 MISMATCH = "The replay differs from the record"
 VERDICT_NAMES = {
     **{name: name for name in ("better", "worse", "higher", "lower", "equal", INCOMPARABLE, TRADE_OFF)},
-    "undecided": "not significant after Holm",
+    "undecided": "not significant",
     "exploratory": "not tested",
     "untested": "no CI",
 }
@@ -65,8 +45,8 @@ VERDICT_NAMES = {
 _MAX_NAMED = 3
 _MAX_NAMED_COLUMNS = 6
 _NEEDED = ", which a real scheduler would need too."
-_DISAGREE = "no winner without prices"
-_CAVEAT_OPENINGS = ("Not significant", "Too few replicates", "Too many ties", "No verdict, because")
+_CAVEATS = {Reason.SINGLE: "one replicate, no CI", Reason.NO_REPLICATION: "identical replicates, no CI"}
+_OF_CHANCE = (Reason.CHANCE, Reason.CORRECTED, Reason.FEW, Reason.MANY_TIES)
 _OBSTACLES = {
     Obstacle.NO_VALUE: "No result: no run has a value of {details}.",
     Obstacle.ONE_POLICY: "Only {details} has finished runs, so there is nothing to compare it with.",
@@ -89,7 +69,7 @@ _FORESIGHT = {
 
 
 class Advised(NamedTuple):
-    """A statement and the option that changes it, without a final stop. A paper has no use for the advice."""
+    """A statement and the option that changes it, without a final stop."""
 
     fact: str
     advice: str
@@ -104,34 +84,16 @@ class Background(str):
     __slots__ = ()
 
 
-class Detail(str):
-    """A sentence that moves behind the lead if that is too long."""
-
-    __slots__ = ()
-
-
-class Support(str):
-    """A sentence that stays on the line of the comparison before it. Any other result begins a line."""
-
-    __slots__ = ()
-
-
-class AdvisedSupport(Advised):
-    """Advice that stays on the line of the comparison before it."""
-
-    __slots__ = ()
-
-
 Sentence = str | Advised
 
 
 class Headline(NamedTuple):
-    """An answer in words. ``lead`` and ``others`` have a line for each comparison.
+    """An answer in words. ``lead`` and ``others`` have a line for each statement.
 
     Attributes:
-        lead: The result, the evidence and the trade-off, after anything that voids them.
-        others: The rivals, the record, and the details for which the lead has no space.
-        limits: What qualifies the result.
+        lead: The result against each opponent and the regressions, after anything that voids them.
+        others: The services, the record and the curves of a sweep.
+        limits: The notes that qualify the result.
     """
 
     lead: str
@@ -147,345 +109,135 @@ class Headline(NamedTuple):
         return f"{self.lead}\n{self.context}".strip()
 
 
-def headline(answer: Answer, *, with_advice: bool = True) -> Headline:
+def headline(answer: Answer) -> Headline:
     """State an answer. What voids it comes first, and what qualifies it last."""
-    lead = _lead(answer, with_values=True)
-    if _words(lead) > MAX_WORDS:
-        lead = _lead(answer, with_values=False)
-    others: list[Sentence] = []
-    while _words(lead) > MAX_WORDS and len(lead) > 1:
-        details = [position for position, sentence in enumerate(lead) if isinstance(sentence, Detail)]
-        others.insert(0, lead.pop(max(details, default=-1)))
-
+    lead = list(_opening(answer))
+    others: list[str] = []
     for policy in answer.policies:
-        others += _beside_others(answer, _findings_of(answer, policy))
-    others += _curves([curve for curve in answer.curves if not (curve.is_decision_time or _is_stated(answer, curve))])
+        matchups = [matchup for matchup in answer.matchups if matchup.result.policy == policy]
+        lead += [_line(answer, matchup) for matchup in matchups]
+        lead += _side_effects(answer, matchups)
+    for finding in answer.findings if len(answer.workloads) == 1 else ():
+        others += _details(answer, finding)
+    others += _curves(answer.curves)
     if len(answer.leading) == 1:
         others.append(f"{answer.leading[0]} is ahead of every other policy.")
     elif answer.leading:
         first, *rest = answer.leading
         others.append(f"{first} has the best value, but is not significantly ahead of {listed(rest)}.")
-    others = _with_repeats_marked([*lead, *others])[len(lead) :]
-    return Headline(_lines(lead, with_advice), _lines(others, with_advice), _paragraph(limits(answer), with_advice))
-
-
-def _findings_of(answer: Answer, policy: str) -> list[Finding]:
-    return [finding for finding in answer.findings if finding.result.policy == policy]
-
-
-def _lead(answer: Answer, *, with_values: bool) -> list[Sentence]:
-    """State the results. Unless ``with_values``, the values of the regressions are left to the table."""
-    lead = [*_missing_inputs(answer), *mismatch(answer), *_refusals(answer), *_violations(answer)]
-    if answer.compared:
-        lead.append(f"Comparing values of {listed(answer.compared)}.")
-    if answer.obstacle and answer.obstacle is not Obstacle.MISSING_INPUT:
-        lead.append(_OBSTACLES[answer.obstacle].format(details=answer.details, baseline=answer.baseline))
-    # A trade-off begins with its gain.
-    if answer.is_baseline_best and not any(finding.result.breach for finding in answer.findings):
-        condition = " with the same work and rules" if answer.bars else ""
-        if any(isinstance(bar.gap, Breach) for bar in answer.bars):
-            condition = " within the limits"
-        lead.append(f"No policy does better than {answer.baseline}{condition}.")
-    lead += _curves([curve for curve in answer.curves if curve.is_decision_time])
-
-    for policy in answer.policies:
-        findings = _findings_of(answer, policy)
-        if len(answer.workloads) > 1:
-            lead += _over_workloads(answer, findings)
-        elif len(answer.policies) > 1:
-            lead += _in_brief(answer, findings[0], with_values)
-        else:
-            lead += _on_one_workload(answer, findings[0], with_values)
-    return _with_repeats_marked(lead)
-
-
-def _with_repeats_marked(sentences: Sequence[Sentence]) -> list[Sentence]:
-    """Begin a result with "Also" if the sentence before it begins or ends with the same caveat."""
-    marked = list(sentences)
-    for position, (previous, sentence) in enumerate(pairwise(map(str, sentences)), start=1):
-        opening = sentence.partition(":")[0]
-        is_repeated = previous.startswith(f"{opening}:") or previous.endswith(f": {opening.lower()}.")
-        if is_repeated and opening.startswith(_CAVEAT_OPENINGS):
-            marked[position] = f"Also {sentence[0].lower()}{sentence[1:]}"
-    return marked
+    return Headline("\n".join(lead), "\n".join(others), " ".join(map(str, limits(answer))))
 
 
 def limits(answer: Answer) -> list[Sentence]:
     """List what qualifies a result."""
-    return [*_other_bars(answer), *_selection(answer), *_lasting_change(answer), *assumed(answer)]
+    return [*_of_tests(answer), *_other_bars(answer), *_selection(answer), *_lasting_change(answer), *assumed(answer)]
 
 
-def _paragraph(sentences: Iterable[Sentence], with_advice: bool) -> str:
-    texts = []
-    for sentence in sentences:
-        if isinstance(sentence, Advised) and not with_advice:
-            texts.append(f"{sentence.fact}.")
-        else:
-            texts.append(str(sentence))
-    return " ".join(texts)
+def _opening(answer: Answer) -> Iterator[str]:
+    """State what a reader has to know before any result."""
+    if answer.only_within_limits:
+        yield f"Only {answer.only_within_limits} meets your limits."
+    yield from _missing_inputs(answer)
+    yield from mismatch(answer)
+    yield from _refusals(answer)
+    if answer.compared:
+        yield f"Comparing values of {listed(answer.compared)}."
+    if answer.obstacle and answer.obstacle is not Obstacle.MISSING_INPUT:
+        yield _OBSTACLES[answer.obstacle].format(details=answer.details, baseline=answer.baseline)
+    # A trade-off begins with its gain.
+    if answer.is_baseline_best and not any(finding.result.breach for finding in answer.findings):
+        condition = " with the same work and rules" if answer.bars else ""
+        if any(bar.breach for bar in answer.bars):
+            condition = " within the limits"
+        yield f"No policy does better than {answer.baseline}{condition}."
 
 
-def _lines(sentences: Iterable[Sentence], with_advice: bool) -> str:
-    lines: list[list[Sentence]] = []
-    for sentence in sentences:
-        if not (lines and isinstance(sentence, Support | AdvisedSupport)):
-            lines.append([])
-        lines[-1].append(sentence)
-    return "\n".join(_paragraph(line, with_advice) for line in lines)
+# --- one line for each opponent -----------------------------------------------------------------------------------
 
 
-def _words(sentences: Sequence[Sentence]) -> int:
-    return sum(len(str(sentence).split()) for sentence in sentences)
+def _line(answer: Answer, matchup: Matchup) -> str:
+    """State a result, and then what belongs to it: the key that lifts a bar, the rival's rank, and the cells."""
+    result = matchup.result
+    sentences = [f"{_result(answer, matchup)}."]
+    if result.decision.bar:
+        sentences.append(f"{capitalised(result.decision.bar.gap.advice)}.")
+    if result.decision.reason is Reason.OPPOSITE_RESOURCE:
+        sentences.append("Only prices can weigh the two: give them with `--price`.")
+    if overall := result.overall:
+        sentences.append(f"Over all jobs, it has {clause(overall)} ({_values(overall)}).")
+    if result.other == answer.best_built_in and answer.panel_size > 1:
+        sentences.append(f"{result.other} is the best of {answer.panel_size} built-in policies.")
+    return " ".join([*sentences, *_cells(answer, result)])
 
 
-# --- the result, the evidence and the cost ------------------------------------------------------------------------
-
-
-def _on_one_workload(answer: Answer, finding: Finding, with_values: bool) -> list[Sentence]:
-    result = finding.result
-    sentences: list[Sentence] = [*_against_stronger(answer, finding), f"{_against_baseline(answer, finding)}."]
-    sentences += [*_evidence(result, answer.replicate_name), *_no_win(answer, result)]
-    if finding.is_offset:
-        name = result.metric.noun(result.part)
-        sentences = [
-            f"No winner in {name}: the jobs that are not measured offset the lead.",
-            f"{_result(answer, result)}.",
-        ]
-    elif finding.opposite:
-        sentences = [
-            Advised(_disagreement(result, finding.opposite), "to decide, give the pools prices with `--price`")
-        ]
-    sentences += _details(answer, finding, _money(finding))
-    if finding.named_costs:
-        opening = "It also has" if result.is_worse or result.breach else "Trade-off:"
-        sentences.append(f"{opening} {_named_costs(finding, with_values)}.")
-    if finding.gain:
-        sentences.append(f"Its largest gain is {costs_text([finding.gain], with_values=with_values)}.")
-    sentences += _details(answer, finding, _risk(answer, finding))
-    if result.overall:
-        change = clause(result.overall)
-        sentences.append(
-            f"Over all jobs, with those that are not measured, it has {change} ({_values(result.overall)})."
+def _result(answer: Answer, matchup: Matchup) -> str:
+    result = matchup.result
+    policy = result.policy
+    opponent = result.other + _scope(answer, result)
+    noun = result.metric.noun(result.part)
+    bar = result.decision.bar
+    if bar and result.is_void:
+        return (
+            f"{policy} cannot be compared with {opponent} in {noun} ({_values(result)}): {_fault(answer, bar, policy)}"
         )
-    return sentences
+    if result.is_tie and not matchup.depends_on:
+        degree = "the same" if result.is_zero else "almost the same"
+        return f"{policy} has {degree} {noun} as {opponent} ({_value_texts(result)[1]})"
+
+    values = _values(result) + _interval(answer, result)
+    but = f", but {_fault(answer, bar, policy)}" if bar else ""
+    if result.verdict in ("better", "worse"):
+        return f"{policy} is {result.verdict} than {opponent}: {clause(result)} ({values})"
+    if result.verdict == TRADE_OFF:
+        return f"{policy} is a trade-off against {opponent}: {clause(result)} ({values}){but}"
+    link = "as" if result.is_zero else "than"
+    return f"{policy} has {clause(result)} {link} {opponent} ({values}){_doubt(matchup)}{but}"
 
 
-def _named_costs(finding: Finding, with_values: bool) -> str:
-    return costs_text(finding.named_costs, with_values=with_values, rivals=finding.rival_costs)
-
-
-def _money(finding: Finding) -> list[str]:
-    """Give the saving of the patches, which is what an operator gets, or else the policy's own in a month."""
-    sentences = list(saving_of_patches(finding))
-    money = monthly(finding.result, finding.result.value - finding.result.other_value)
-    if money and not finding.result.is_void and not sentences:
-        sentences.append(f"The difference is {money}.")
-    return sentences
-
-
-def _details(answer: Answer, finding: Finding, sentences: Sequence[str]) -> list[Detail]:
-    """Mark sentences as details. Among several policies they name their own, since they may be moved."""
-    if len(answer.policies) == 1:
-        return [Detail(sentence) for sentence in sentences]
-    return [Detail(f"{sentence.removesuffix('.')} ({finding.result.policy}).") for sentence in sentences]
-
-
-def _exceeded_limit(answer: Answer, policy: str) -> Breach | None:
-    return next((bar.gap for bar in answer.bars if bar.policy == policy and isinstance(bar.gap, Breach)), None)
-
-
-def _risk(answer: Answer, finding: Finding) -> list[str]:
-    """Name the service that loses most, unless its limit has; or else the measured losses that none suffers."""
-    if not answer.service_columns:
-        return []
-    limit = _exceeded_limit(answer, finding.result.policy)
-    if victim := victims(finding, limit.service if limit else ""):
-        return [f"Risk: {victim}."]
-    if limit:
-        return []
-    # Losses that are too small to name a service may still add up.
-    for difference in (finding.result, *finding.costs):
-        if difference.metric.allowance is not None and difference.is_worse and difference.is_notable:
-            return []
-    denial = no_loss(finding.measured_risks, finding.result.other, has_rollout=finding.patches is not None)
-    return [f"{capitalised(denial)}."] if denial else []
-
-
-def _in_brief(answer: Answer, finding: Finding, with_values: bool) -> list[Sentence]:
-    """State one of several findings in one sentence, and leave its evidence to the table."""
-    result = finding.result
-    # Why there is no winner takes more than a clause.
-    if finding.is_offset or finding.opposite or result.overall or not result.is_comparable:
-        return _on_one_workload(answer, finding, with_values)
-    text = _against_baseline(answer, finding)
-    if caveat(result) and not _failed_test(result):
-        text += f": {caveat(result)}"
-    if finding.named_costs:
-        text += f"; it has {_named_costs(finding, with_values)}"
-    if finding.gain:
-        text += f"; its largest gain is {costs_text([finding.gain], with_values=with_values)}"
-    details = _details(answer, finding, [*_money(finding), *_risk(answer, finding)])
-    return [*_against_stronger(answer, finding), f"{text}.", *details]
-
-
-def _leads_with_rival(finding: Finding) -> bool:
-    """Return whether a gain on the baseline is stated, and a rival is stronger than that."""
-    return finding.is_rival_stronger and not (finding.is_offset or finding.opposite)
-
-
-def _against_baseline(answer: Answer, finding: Finding) -> str:
-    """State the result, without the policy's own value if the line before has that."""
-    rival = finding.rival if _leads_with_rival(finding) else None
-    is_repeated = rival and not rival.is_void and _value_texts(rival)[0] == _value_texts(finding.result)[0]
-    return _qualified_result(answer, finding.result, values=_other_value(finding.result) if is_repeated else "")
-
-
-def _against_stronger(answer: Answer, finding: Finding) -> list[Sentence]:
-    """Begin with the strongest policy shown, since a gain on a weaker baseline would flatter."""
-    rival = finding.rival
-    if rival is None or not _leads_with_rival(finding):
-        return []
-    if rival.is_void:
-        return [f"No winner: {_incomparable(rival)}."]
-    text = _qualified_result(answer, rival)
-    if caveat(rival) and not _failed_test(rival) and caveat(finding.result) == "":
-        text += f": {caveat(rival)}"
-    return [f"{text}.", *_no_win(answer, rival)]
-
-
-def _incomparable(rival: Difference) -> str:
-    """Give the reason and no values, since the two means may be over different jobs."""
-    assert rival.bar is not None
-    fault = rival.bar.gap.fault(rival.bar.policy, rival.bar.other)
-    if isinstance(rival.bar.gap, Conflict):
-        return f"{fault} ({rival.bar.gap.evidence})"
-    return f"{rival.policy} and {rival.other} are incomparable in {rival.metric.noun(rival.part)}, since {fault}"
-
-
-def _but(answer: Answer, difference: Difference) -> str:
-    """Continue a result with what keeps its leader from winning, unless the answer has opened with that."""
-    bar = difference.bar
-    if bar is None or _voids(bar):
-        return ""
-    subject = "it" if bar.policy == difference.policy else bar.policy
-    return f", but {_fault(answer, bar, subject)}"
-
-
-def _no_win(answer: Answer, difference: Difference) -> Iterator[Sentence]:
-    """Say what a bar means for a result, and how to lift it."""
-    bar = difference.bar
-    if bar is None:
-        return
-    if difference.breach:
-        yield AdvisedSupport("That is a trade-off, and no win", bar.gap.advice)
-    elif not _voids(bar):
-        yield AdvisedSupport("No winner, since the two are incomparable", bar.gap.advice)
-    elif any(opening.gap == bar.gap for opening in answer.bars):
-        yield Support("No winner, since the two are incomparable.")
-    else:
-        yield AdvisedSupport(f"No winner, since {_fault(answer, bar, bar.policy)}", bar.gap.advice)
-
-
-def _opponent(answer: Answer, name: str, following: str = "") -> str:
-    """Name the other side of a difference. ``following`` is the text in brackets after its name."""
-    text = f"{name} ({following})" if following else name
-    if name == answer.best_built_in and answer.panel_size > 1:
-        return f"{text}, the best of {answer.panel_size} built-in policies"
-    return text
-
-
-def _beside_others(answer: Answer, findings: Sequence[Finding]) -> Iterator[str]:
-    """Set one policy against its rivals and the record."""
-    first = findings[0]
-    is_only = len(answer.policies) == 1
-    costs = [cost for finding in findings for cost in finding.rival_costs]
-    if len(answer.workloads) == 1:
-        named = {cost.column for cost in first.named_costs}
-        costs = [cost for cost in costs if cost.column not in named]
-        if first.rival and _leads_with_rival(first):
-            if costs and not first.rival.is_void:
-                subject = "it" if is_only else first.result.policy
-                yield f"Against {first.rival.other}, {subject} has {costs_text(costs[:MAX_NAMED_REGRESSIONS])}."
-        elif first.rival and not (first.opposite or _is_outclassed(answer, first.rival)):
-            if not first.rival.is_void:
-                yield f"{_rival(answer, first.rival, is_only)}{_with_costs(costs[:MAX_NAMED_REGRESSIONS])}."
-            else:
-                yield f"{_incomparable(first.rival)}."
-        yield from _today(answer, first)
-        return
-    for result in _grid_results_of(answer, first.result.policy)[1:]:
-        if result.difference.other != answer.baseline and not _is_outclassed(answer, result.difference):
-            yield f"{_in_grid_briefly(answer, result)}."
-    for name in dict.fromkeys(cost.other for cost in costs):
-        subject = "it" if is_only else first.result.policy
-        yield f"Against {name}, {subject} has {_counted_costs(answer, [one for one in costs if one.other == name])}."
-
-
-def _is_outclassed(answer: Answer, rival: Difference) -> bool:
-    """Return whether a lead over a rival says nothing, since the panel has shown the baseline to be stronger."""
-    return answer.best_built_in == answer.baseline and not rival.is_worse
-
-
-def _disagreement(result: Difference, opposite: Difference) -> str:
-    first = f"{clause(result)} than {result.other} ({_values(result)})"
-    return f"No winner: {result.policy} has {first}, but {clause(opposite)} ({_values(opposite)})"
-
-
-def _today(answer: Answer, finding: Finding) -> Iterator[str]:
-    """Set the record, and what all pods placed again would give, beside the result."""
-    result = finding.result
-    shown = pair_scale(result.unit, result.value, result.other_value)
-    if not math.isnan(finding.recorded) and result.policy == answer.policies[0]:
-        recorded = shown.value(finding.recorded)
-        if answer.assumptions.adds_autoscaler:
-            yield f"The real cluster, without an autoscaler, had {recorded}."
-        elif finding.matches_record:
-            yield f"The real cluster had {recorded}, as if it already ran {result.policy}."
-            yield f"If it ran {result.other}, the replay differs from the record, and the change may not hold."
-        else:
-            yield f"The real cluster had {recorded}."
-    if not math.isnan(finding.placed_again):
-        value = shown.value(finding.placed_again)
-        opening = "Running pods stay on their nodes; if all" if result.policy == answer.policies[0] else "If all pods"
-        yield f"{opening} were placed again, {result.policy} would reach {value}."
-
-
-def _failed_test(result: Difference) -> bool:
-    """Return whether a difference was tested, or had too few replicates that differ, and got no verdict."""
-    significance = result.evidence.significance
-    if result.is_void or result.is_tie:
-        return False
-    if significance in (Significance.OPEN, Significance.LIKELY):
-        return not math.isnan(result.evidence.p_holm)
-    return significance in (Significance.CONTRADICTED, Significance.FEW)
-
-
-def _qualified_result(answer: Answer, result: Difference, scope: str = "", values: str = "") -> str:
-    """State a result. One that is not significant says so before its size can impress a reader."""
+def _scope(answer: Answer, result: Difference) -> str:
+    """Name the workloads of a mean, and any knowledge of the future that a result rests on."""
+    covered = len(result.cells)
+    scope = f" over {_share(covered, len(answer.workloads), answer.workload_noun)}" if covered else ""
     for kind in ("exact", "outcomes"):
         if result.policy in answer.assumptions.foresight.get(kind, ()):
-            scope = f"given {_FORESIGHT[kind]}, {scope}"
-    text = _result(answer, result, values) + _but(answer, result)
-    if _failed_test(result):
-        return f"{capitalised(caveat(result))}: {scope}{text}"
-    return capitalised(scope) + text
+            scope += f", given {_FORESIGHT[kind]}"
+    return scope
 
 
-def _result(answer: Answer, result: Difference, values: str = "") -> str:
-    """State a difference with its two values, or with another text in their place."""
-    if result.is_zero:
-        value = pair_scale(result.unit, result.value, result.value).value(result.value)
-        return f"{result.policy} has {clause(result)} as {_opponent(answer, result.other, value)}"
-    if result.is_tie:
-        value = pair_scale(result.unit, result.value, result.value).value(result.value)
-        return (
-            f"{result.policy} ties in {result.metric.noun(result.part)} with {_opponent(answer, result.other, value)}"
-        )
-    values = values or _values(result)
-    if result.verdict in ("better", "worse"):
-        other = _opponent(answer, result.other)
-        return f"{result.policy} is {result.verdict} than {other}: {clause(result)} ({values})"
-    return f"{result.policy} has {clause(result)} than {_opponent(answer, result.other, values)}"
+def _share(number: int, total: int, noun: str) -> str:
+    if number < total:
+        return f"{number} of {total} {noun}s"
+    return f"both {noun}s" if total == 2 else f"all {total} {noun}s"
+
+
+def _doubt(matchup: Matchup) -> str:
+    """Continue a result that has no verdict."""
+    reason = matchup.result.decision.reason
+    if matchup.depends_on:
+        axes = [f"the {'workload' if axis == 'trace' else axis}" for axis in matchup.depends_on]
+        return f", but it depends on {listed(axes)}"
+    if reason in OBJECTIONS:
+        return f", but there is no winner, because {reason}"
+    if reason in _OF_CHANCE:
+        return ", which may be chance"
+    return "" if reason is Reason.SIGNIFICANT else ", which was not tested"
+
+
+def _interval(answer: Answer, result: Difference) -> str:
+    """Give the interval of a verdict. Unless the trace was resampled, it is that of the change in one replicate."""
+    interval = result.interval
+    if interval is None or result.verdict not in (*VERDICTS, TRADE_OFF):
+        return ""
+    scope = "" if result.is_resampled else f" per {result.replicate_name or answer.replicate_name}"
+    return f"; 95% CI{scope}: {_range(interval, result.unit, signed=False)}"
+
+
+def _range(change: Change, unit: str, *, signed: bool = True) -> str:
+    """Format an interval, and name what it counts. After a change in percent, a bare number would read as one too."""
+    if unit == "%" and max(abs(change.low), abs(change.high)) < FEW:
+        return f"under {FEW:g} pp"
+    text = range_text(change, unit, signed=signed)
+    return f"{text} {unit}" if unit in COUNTED and not change.is_relative else text
 
 
 def clause(difference: Difference) -> str:
@@ -517,143 +269,205 @@ def _values(difference: Difference) -> str:
     return " against ".join(_value_texts(difference))
 
 
-def _other_value(difference: Difference) -> str:
-    return f"against {_value_texts(difference)[1]}"
+def _fault(answer: Answer, bar: Bar, subject: str = "") -> str:
+    """State what a policy did, and where, with the evidence from the first of these workloads."""
+    first, *others = bar.workloads
+    scope = f" on {answer.workloads[first]}" if len(answer.workloads) > 1 else ""
+    more = f", and likewise on {count(len(others), f'more {answer.workload_noun}')}" if others else ""
+    evidence = bar.gap.evidence
+    if bar.is_mutual and subject:
+        return f"{evidence}{scope}{more}"
+    if bar.is_less_work and answer.service_columns:  # Kubernetes' word for services and jobs alike
+        evidence = evidence.replace("jobs", "workloads")
+    return f"{bar.gap.fault('it' if bar.policy == subject else bar.policy, bar.other)}{scope} ({evidence}){more}"
 
 
-def _evidence(result: Difference, replicate_name: str) -> Iterator[str]:
-    evidence = result.evidence
-    if evidence.significance is Significance.EQUAL or result.is_void:
+def _cells(answer: Answer, result: Difference) -> Iterator[str]:
+    """Give the extremes over the workloads, count their verdicts, and name all that point the other way."""
+    cells = result.cells
+    if not cells or result.verdict == "equal" or result.is_void:
         return
-    support = _own_interval(result) if evidence.is_resampled else _replicates(result, replicate_name)
-    reason = "" if _failed_test(result) else caveat(result)
-    if reason and support:
-        yield Support(capitalised(f"{reason}: {support}."))
-    elif reason or support:
-        yield Support(capitalised(f"{reason or support}."))
+    if result.other == answer.baseline:
+        changes = _changes(cells)
+        sizes = [change.size for change in changes]
+        extremes = Change(math.nan, min(sizes), max(sizes), changes[0].is_relative)
+        yield f"The change ranges from {_range(extremes, result.unit)}."
+    for verdict in VERDICTS:
+        workloads = [cell.workload for cell in cells if cell.verdict == verdict]
+        if workloads and (result.other == answer.baseline or verdict != result.verdict):
+            yield f"Tested alone, it is {verdict} on {_places(answer, workloads)}."
+    if opposite := result.opposite_cells:
+        position = "behind" if opposite[0].is_worse else "ahead"
+        if result.metric.better == "none":
+            position = "higher" if opposite[0].is_higher else "lower"
+        opposite.sort(key=lambda cell: -abs(cell.change.size))
+        texts = [f"{answer.workloads[cell.workload]} ({_change(cell)})" for cell in opposite]
+        yield f"It is {position} on {first_of(texts, _MAX_NAMED)}."
 
 
-def _interval(change: Change, unit: str, *, signed: bool = True) -> str:
-    """Format an interval, and name what it counts. After a change in percent, a bare number would read as one too."""
-    if unit == "%" and max(abs(change.low), abs(change.high)) < FEW:
-        return f"under {FEW:g} pp"
-    text = range_text(change, unit, signed=signed)
-    return f"{text} {unit}" if unit in COUNTED and not change.is_relative else text
+def _changes(cells: Sequence[Difference]) -> list[Change]:
+    """Return the changes on some workloads in one unit. A change from zero has no ratio."""
+    if all(cell.change.is_relative or cell.is_zero for cell in cells):
+        is_relative = any(cell.change.is_relative for cell in cells)
+        return [Change(0.0 if cell.is_zero else cell.change.size, is_relative=is_relative) for cell in cells]
+    return [Change(cell.value - cell.other_value) for cell in cells]
 
 
-def _own_interval(result: Difference) -> str:
-    evidence = result.evidence
-    if evidence.typical is None:
-        return ""
-    return f"the 95% CI of that change is {_interval(evidence.typical, result.unit)}"
+def _change(difference: Difference) -> str:
+    if difference.is_negligible:
+        return size_text(difference.change, difference.unit)
+    return change_text(difference.change, pair_scale(difference.unit, difference.value, difference.other_value))
 
 
-def _replicates(result: Difference, replicate_name: str) -> str:
-    """Count the replicates that agree with a difference, and give the test's own estimate."""
-    evidence = result.evidence
-    if evidence.replicates < 2 or evidence.significance in (Significance.ONE_RUN, Significance.ONE_REPLAY):
-        return ""
-    if not evidence.wins + evidence.ties + evidence.losses:  # over a grid without a test
-        return ""
-    verb, number = ("loses", evidence.losses) if result.is_worse else ("wins", evidence.wins)
+def _places(answer: Answer, workloads: Sequence[str]) -> str:
+    if len(workloads) > _MAX_NAMED or len(workloads) == len(answer.workloads) > 1:
+        return _share(len(workloads), len(answer.workloads), answer.workload_noun)
+    return listed([answer.workloads[workload] for workload in workloads])
+
+
+# --- the other metrics --------------------------------------------------------------------------------------------
+
+
+def _side_effects(answer: Answer, matchups: Sequence[Matchup]) -> Iterator[str]:
+    for matchup in matchups:
+        result = matchup.result
+        if matchup.regressions:
+            opening = "Also" if len(answer.policies) == 1 else f"{result.policy} is also"
+            texts = [_regression(answer, regression) for regression in matchup.regressions]
+            yield f"{opening} worse than {result.other}: {'; '.join(texts)}."
+        if matchup.gain:
+            yield f"The largest gain of {result.policy} is {costs_text([matchup.gain])}."
+
+
+def _regression(answer: Answer, regression: Difference) -> str:
+    """State a regression. Over several workloads, it counts every one on which the tables show a loss."""
+    losses = [cell.overall or cell for cell in regression.cells if (cell.overall or cell).is_worse]
+    if not losses:
+        return costs_text([regression])
+    largest = max(_changes(losses), key=lambda change: abs(change.size))
+    size = f"{'up to ' if len(losses) > 1 else ''}{size_text(largest, regression.unit)}"
+    return f"{size} {_direction(losses[0])} on {_places(answer, [loss.workload for loss in losses])}"
+
+
+def costs_text(differences: Sequence[Difference]) -> str:
+    """Name some changes: "29% higher mean JCT (9 s against 7 s)"."""
+    texts = []
+    for difference in differences:
+        counted = difference.overall or difference
+        scope = " where both have a value" if difference.is_of_subset else ""
+        if difference.overall:
+            scope = " over all jobs"
+        texts.append(f"{clause(counted)}{scope} ({_values(counted)})")
+    return listed(texts)
+
+
+def _details(answer: Answer, finding: Finding) -> Iterator[str]:
+    """State a policy's money and risk on one line, and the record on the next. One of several policies is named."""
+    if sentences := [*_money(finding), *_risk(answer, finding)]:
+        opening = f"{finding.result.policy}: " if len(answer.policies) > 1 else ""
+        yield opening + " ".join(sentences)
+    if sentences := list(_today(answer, finding)):
+        yield " ".join(sentences)
+
+
+def _money(finding: Finding) -> list[str]:
+    """Give the saving of the patches, which is what an operator gets, or else the policy's own in a month."""
+    sentences = list(saving_of_patches(finding))
+    money = monthly(finding.result, finding.result.value - finding.result.other_value)
+    if money and not finding.result.is_void and not sentences:
+        sentences.append(f"The difference is {money}.")
+    return sentences
+
+
+def _risk(answer: Answer, finding: Finding) -> list[str]:
+    """Name the service that loses most, unless its limit has; or else the measured losses that none suffers."""
+    if not answer.service_columns:
+        return []
+    result = finding.result
+    limit = next((bar.breach for bar in answer.bars if bar.policy == result.policy and bar.breach), None)
+    if victim := victims(finding, limit.service if limit else ""):
+        return [f"Risk: {victim}."]
+    if limit or finding.has_higher_risk:
+        return []
+    denial = no_loss(finding.measured_risks, result.other, has_rollout=finding.patches is not None)
+    return [f"{capitalised(denial)}."] if denial else []
+
+
+def _today(answer: Answer, finding: Finding) -> Iterator[str]:
+    """Set the record, and what all pods placed again would give, beside the result."""
+    result = finding.result
+    shown = pair_scale(result.unit, result.value, result.other_value)
+    if not math.isnan(finding.recorded) and result.policy == answer.policies[0]:
+        recorded = shown.value(finding.recorded)
+        if answer.assumptions.adds_autoscaler:
+            yield f"The real cluster, without an autoscaler, had {recorded}."
+        elif finding.matches_record:
+            yield f"The real cluster had {recorded}, as if it already ran {result.policy}."
+            yield f"If it ran {result.other}, the replay differs from the record, and the change may not hold."
+        else:
+            yield f"The real cluster had {recorded}."
+    if not math.isnan(finding.placed_again):
+        value = shown.value(finding.placed_again)
+        opening = "Running pods stay on their nodes; if all" if result.policy == answer.policies[0] else "If all pods"
+        yield f"{opening} were placed again, {result.policy} would reach {value}."
+
+
+# --- the notes on the tests ---------------------------------------------------------------------------------------
+
+
+def _of_tests(answer: Answer) -> list[str]:
+    """Count the replicates against the baseline, and say why a line has no verdict. Equal notes appear once."""
+    notes: list[str] = []
+    for result in (matchup.result for matchup in answer.matchups):
+        if not (result.is_void or result.is_tie):
+            noun = result.replicate_name or answer.replicate_name
+            notes += _counts(result, noun) if result.other == answer.baseline else ()
+            notes += _why_no_verdict(result, noun)
+    return list(dict.fromkeys(notes))
+
+
+def _counts(result: Difference, noun: str) -> Iterator[str]:
+    wins, ties, losses = result.counts
+    total = sum(result.counts)
+    if result.is_resampled or total < 2 or result.decision.reason in (*NO_INTERVAL, Reason.NO_REPLICATION):
+        return
+    position, number = ("behind", losses) if result.is_worse else ("ahead of", wins)
     if result.metric.better == "none":
-        verb = "is higher in"
-    share = f"{number} of {evidence.replicates}"
-    if number == evidence.replicates:
-        share = "both" if number == 2 else f"all {number}"
-    text = f"it {verb} {share} {replicate_name}s"
-    if evidence.ties:
-        text += f" and ties in {evidence.ties}"
-    if evidence.typical is None:
-        return text
-    scope = " where they differ" if evidence.ties else ""  # the test drops ties
-    if result.verdict in ("better", "worse", TRADE_OFF):
-        return f"{text}, typically by {_interval(evidence.typical, result.unit, signed=False)}{scope} (95% CI)"
-    return f"{text}, with a typical change of {_interval(evidence.typical, result.unit)}{scope} (95% CI)"
+        position = "higher than"
+    equal = f", and equal in {ties}" if ties else ""
+    yield f"{result.policy} is {position} {result.other} in {_share(number, total, noun)}{equal}."
+
+
+def _why_no_verdict(result: Difference, noun: str) -> Iterator[str]:
+    decision = result.decision
+    needed = fewest_replicates(max(decision.tests, 1))
+    metrics = f" on {decision.tests} metrics" if needed > fewest_replicates() else ""
+    if decision.reason is Reason.FEW and not result.is_resampled:
+        yield f"A verdict{metrics} needs {needed} {noun}s, and there are {result.found.n}."
+    elif decision.reason is Reason.MANY_TIES:
+        differing = result.found.n - result.typical.tied
+        yield f"A verdict{metrics} needs {needed} {noun}s that differ; against {result.other}, there are {differing}."
+    elif decision.reason is Reason.CORRECTED:
+        yield f"Against {result.other}, the change of {result.policy} is {caveat(result)}."
+    elif decision.reason in NO_INTERVAL:
+        yield f"There is no test, because {decision.reason}."
 
 
 def caveat(difference: Difference) -> str:
     """State why a difference has no verdict, or return ""."""
-    evidence = difference.evidence
-    match evidence.significance:
-        case Significance.EQUAL | Significance.SHOWN:
-            return ""
-        case Significance.UNTESTED:
-            return "not tested"
-        case Significance.ONE_SEED:
-            return "one replicate, no CI"
-        case Significance.ONE_RUN:
-            return "identical replicates, no CI"
-        case Significance.ONE_REPLAY if evidence.reason is Reason.WINDOWS:
-            return "one replay, no CI"
-        case Significance.ONE_REPLAY:
-            return f"no CI, because {evidence.reason}"
-        case Significance.CONTRADICTED:
-            return f"no verdict, because {evidence.reason}"
-    if evidence.needed:
-        return _too_few(evidence)
-    if math.isnan(evidence.p_holm):
-        return "not tested"
-    if evidence.significance is Significance.OPEN:
-        return "not significant"
-    if evidence.p_holm < SIGNIFICANT <= evidence.p_variants:
-        return f"not significant after correction for {evidence.variants} variants (p = {p_text(evidence.p_variants)})"
-    family = f" correction for {evidence.tests} tests" if evidence.tests > 1 else ""
-    return f"not significant after Holm{family} (p = {p_text(evidence.p_holm)})"
-
-
-def _too_few(evidence: Evidence) -> str:
-    """Say how many replicates a verdict needs. With fewer, no result could have been significant."""
-    need = f"it needs {evidence.needed}"
-    if evidence.needed > fewest_replicates():
-        need = f"{evidence.tests} tests need {evidence.needed}"
-    if evidence.replicates < evidence.needed:
-        return f"too few replicates for a verdict ({evidence.replicates}; {need})"
-    return f"too many ties for a verdict ({evidence.replicates - evidence.ties} replicates differ; {need})"
-
-
-def costs_text(
-    regressions: Sequence[Difference], *, with_values: bool = True, rivals: Sequence[Difference] = ()
-) -> str:
-    """Name some changes: "higher mean JCT (9 s against 7 s)". A loss to one of the ``rivals`` adds its value."""
-    texts = []
-    for regression in regressions:
-        counted = regression.overall or regression
-        text = _direction(counted)
-        if regression.overall:
-            text += " over all jobs"
-        elif regression.is_of_subset:
-            text += " where both have a value"
-        if with_values:
-            beside = (f"; {one.other}: {_value_texts(one)[1]}" for one in rivals if one.column == regression.column)
-            text += f" ({_values(counted)}{''.join(beside)})"
-        texts.append(text)
-    return listed(texts)
-
-
-def _with_costs(costs: Sequence[Difference]) -> str:
-    return f", with {costs_text(costs)}" if costs else ""
-
-
-def _change(difference: Difference, change: Change) -> str:
-    if difference.is_negligible:
-        return size_text(change, difference.unit)
-    return change_text(change, pair_scale(difference.unit, difference.value, difference.other_value))
-
-
-def _rival(answer: Answer, rival: Difference, is_only: bool) -> str:
-    opening = f"Against {_opponent(answer, rival.other, _value_texts(rival)[1])}"
-    subject = "it" if is_only else rival.policy
-    if rival.verdict == "equal":
-        return f"{opening}, {subject} is equal"
-    if rival.is_tie:
-        return f"{opening}, {subject} ties"
-    change = _change(rival, rival.change)
-    if rival.breach:
-        return f"{opening}, {subject} differs by {change}{_but(answer, rival)}"
-    if rival.verdict != "undecided":
-        return f"{opening}, {subject} is {rival.verdict}: {change}"
-    return f"{opening}, {subject} differs by {change}: {caveat(rival) or 'no verdict'}"
+    decision = difference.decision
+    if decision.reason in (Reason.SIGNIFICANT, Reason.BARRED, Reason.TIED):
+        return ""
+    if decision.reason in OBJECTIONS:
+        return f"no verdict, because {decision.reason}"
+    if decision.reason in NO_INTERVAL:
+        return f"no CI, because {decision.reason}"
+    if decision.reason is not Reason.CORRECTED:
+        return _CAVEATS.get(decision.reason, str(decision.reason))
+    tried = f"{decision.tests} metrics tested (p = {p_text(decision.p_holm)})"
+    if decision.p_holm < SIGNIFICANT:
+        tried = f"{decision.variants} policies tried (p = {p_text(decision.p_variants)})"
+    return f"significant alone, but not as one of {tried}"
 
 
 # --- sweeps ---------------------------------------------------------------------------------------------------------
@@ -664,18 +478,6 @@ def _curves(curves: Sequence[Curve]) -> Iterator[str]:
         yield f"{_curve(curve)}."
     if omitted := curves[_MAX_NAMED:]:
         yield f"The report has the values of {count(len(omitted), 'more curve')}."
-
-
-def _is_stated(answer: Answer, curve: Curve) -> bool:
-    """Return whether the lead says that a policy's difference from the baseline depends on the axis of its curve."""
-    results = (result for result in answer.grid_results if result.difference.other == answer.baseline)
-    return any(curve.policies == {one.difference.policy} and one.depends_on == (curve.axis,) for one in results)
-
-
-def _has_whole_curve(answer: Answer, policy: str) -> bool:
-    """Return whether the lead states a curve that covers a policy on all workloads."""
-    stated = [curve for curve in answer.curves if curve.is_decision_time][:_MAX_NAMED]
-    return any(curve.policies == {policy} and len(curve.points) == len(answer.workloads) for curve in stated)
 
 
 def _curve(curve: Curve) -> str:
@@ -691,7 +493,7 @@ def _curve(curve: Curve) -> str:
     differences = [point.difference for point in curve.points]
     if all(difference.is_void for difference in differences):
         return f"{subject} is incomparable with {baseline} {span}"
-    if all(difference.evidence.significance is Significance.OPEN for difference in differences):
+    if all(difference.may_be_chance for difference in differences):
         return f"{subject} does not differ significantly from {baseline} {span}"
     if not curve.crossings:
         return "; ".join([f"{subject} shows no crossing with {baseline} {span}", *_point_caveats(curve)])
@@ -717,11 +519,9 @@ def _short_point(point: SweepPoint) -> str:
 def _point_caveats(curve: Curve) -> Iterator[str]:
     values_by_reason: dict[str, list[str]] = {}
     for value, difference in curve.points:
-        reason = caveat(difference)
+        reason = Reason.CHANCE if difference.decision.reason in _OF_CHANCE else caveat(difference)
         if not difference.is_comparable:
-            reason = TRADE_OFF if difference.breach else INCOMPARABLE
-        elif difference.evidence.significance is Significance.LIKELY and _failed_test(difference):
-            reason = "not significant"  # without its own p-value
+            reason = "beyond a limit" if difference.breach else INCOMPARABLE
         if reason:
             values_by_reason.setdefault(reason, []).append(value)
     for reason, values in values_by_reason.items():
@@ -729,174 +529,6 @@ def _point_caveats(curve: Curve) -> Iterator[str]:
             yield f"at {listed(values)}: {reason}"
         elif curve.moves_baseline:  # otherwise the sentence on the best variant gives this reason
             yield reason
-
-
-# --- several workloads --------------------------------------------------------------------------------------------
-
-
-def _over_workloads(answer: Answer, findings: Sequence[Finding]) -> Iterator[Sentence]:
-    first = findings[0].result
-    # A curve through all workloads says more than their mean.
-    if not _has_whole_curve(answer, first.policy) or any(finding.opposite for finding in findings):
-        yield from _grid_lead(answer, findings)
-    if costs := [cost for finding in findings for cost in finding.costs if cost.is_notable]:
-        opening = "Trade-off" if len(answer.policies) == 1 else f"Trade-off of {first.policy}"
-        yield f"{opening}: {_counted_costs(answer, costs)}."
-    if gains := [finding.gain for finding in findings if finding.gain]:
-        largest = max(gains, key=lambda gain: gain.share)
-        yield f"The largest gain of {first.policy} is {costs_text([largest])} on {_places(answer, [largest.workload])}."
-    if undone := [finding.result.workload for finding in findings if finding.result.overall]:
-        yield f"On {_places(answer, undone)}, the change is in the measured jobs only, and not over all jobs."
-
-
-def _grid_results_of(answer: Answer, policy: str) -> list[GridResult]:
-    return [result for result in answer.grid_results if result.difference.policy == policy]
-
-
-def _grid_lead(answer: Answer, findings: Sequence[Finding]) -> Iterator[Sentence]:
-    """State the overall estimate against the strongest policy, then its cells, and then that against the baseline."""
-    results = _grid_results_of(answer, findings[0].result.policy)
-    if not results:
-        return
-    strongest, *others = results
-    overall = strongest.difference
-    if strongest.depends_on:
-        yield f"{_dependence(answer, strongest)}."
-    else:
-        yield f"{_qualified_result(answer, overall, _scope(answer, strongest))}."
-        yield from _evidence(overall, strongest.replicate_name)
-    yield from _no_win(answer, overall)
-
-    cells = list(strongest.cells)
-    if overall.other == answer.baseline:
-        disputed = {finding.result.workload for finding in findings if finding.opposite}
-        cells = [replace(cell, verdict=_DISAGREE) if cell.workload in disputed else cell for cell in cells]
-    if len(cells) <= _MAX_NAMED and overall.verdict != "equal":
-        yield f"By {answer.workload_noun}: {_outcomes(answer, cells)}."
-    elif overall.verdict != "equal":
-        yield from _range(answer, strongest._replace(cells=tuple(cells)))
-    for result in others:
-        if result.difference.other == answer.baseline:
-            yield f"{_in_grid_briefly(answer, result)}."
-
-
-def _scope(answer: Answer, result: GridResult) -> str:
-    nouns = f"{answer.workload_noun}s"
-    if result.covered < len(answer.workloads):
-        return f"over {result.covered} of the {len(answer.workloads)} {nouns}, "
-    return f"over both {nouns}, " if result.covered == 2 else f"over all {result.covered} {nouns}, "
-
-
-def _dependence(answer: Answer, result: GridResult) -> str:
-    """State a mean that most cells do not share, and the axes that decide which policy is ahead."""
-    overall = result.difference
-    axes = listed([f"the {'workload' if axis == 'trace' else axis}" for axis in result.depends_on])
-    direction = "lower" if overall.value > overall.other_value else "higher"
-    places = _places(answer, [cell.workload for cell in result.opposite])
-    mean = f"{_scope(answer, result)}{_result(answer, overall)}"
-    text = f"It depends on {axes}: {mean}, but a {direction} value on {places}"
-    if overall.bar:
-        text += f"; {_fault(answer, overall.bar, overall.bar.policy)}"
-    if _failed_test(overall) and overall.evidence.reason is not Reason.OPPOSITE_SETTINGS:
-        text += f"; for the mean: {caveat(overall)}"
-    return text
-
-
-def _in_grid_briefly(answer: Answer, result: GridResult) -> str:
-    overall = result.difference
-    values = _other_value(overall)
-    if overall.evidence.typical is not None and not overall.is_void:
-        values += f"; 95% CI: {_interval(overall.evidence.typical, overall.unit)}"
-    text = _qualified_result(answer, overall, "overall, ", values)
-    if result.depends_on:
-        text = _dependence(answer, result)
-    if overall.is_void:
-        return f"{text}; the two are incomparable"
-    if losses := [cell for cell in result.cells if cell.verdict == "worse" and not overall.is_worse]:
-        text += f"; it is worse on {_with_changes(answer, losses)}"
-    return text
-
-
-def _range(answer: Answer, result: GridResult) -> Iterator[str]:
-    """Give the extremes over many cells, and name those on the other side of the policy that it is compared with."""
-    overall = result.difference
-    cells = result.cells
-    changes = [cell.change for cell in cells if not cell.is_zero]
-    if not all(change.is_relative for change in changes):  # a change from zero has no ratio
-        changes = [Change(cell.value - cell.other_value) for cell in cells if not cell.is_zero]
-    sizes = [change.size for change in changes] + [0.0] * (len(cells) - len(changes))
-    extremes = Change(math.nan, min(sizes), max(sizes), any(change.is_relative for change in changes))
-    yield Support(f"The change ranges from {_interval(extremes, overall.unit)}.")
-
-    side = overall.verdict if overall.verdict in VERDICTS else "worse" if overall.is_worse else "better"
-    if any(not math.isnan(cell.evidence.p_holm) for cell in cells):
-        agreeing = [cell.workload for cell in cells if cell.verdict == side]
-        share = f"{len(agreeing)} of {len(cells)} {answer.workload_noun}s"
-        named = f": {'; '.join(map(answer.workloads.__getitem__, agreeing))}" if 0 < len(agreeing) < _MAX_NAMED else ""
-        yield Support(f"Tested alone, it is significantly {side} on {share}{named}.")
-    for verdict in VERDICTS:
-        if verdict != side and (others := [cell for cell in cells if cell.verdict == verdict]):
-            yield f"It is significantly {verdict} on {_with_changes(answer, others)}."
-    if crossed := [cell for cell in result.opposite if cell.verdict not in VERDICTS]:
-        position = "ahead of" if overall.is_worse else "behind"
-        doubt = ", but not significantly" if all(cell.verdict == "undecided" for cell in crossed) else ""
-        yield f"It is {position} {overall.other} on {_with_changes(answer, crossed)}{doubt}."
-    if disputed := [cell.workload for cell in cells if cell.verdict == _DISAGREE]:
-        yield f"There is {_DISAGREE} on {_places(answer, disputed)}."
-
-
-def _with_changes(answer: Answer, cells: Sequence[Difference]) -> str:
-    """Name the workloads with the largest changes, and count the others."""
-    largest_first = sorted(cells, key=lambda cell: -abs(cell.change.size))
-    texts = [f"{answer.workloads[cell.workload]} ({_change(cell, cell.change)})" for cell in largest_first]
-    if len(texts) > _MAX_NAMED + 1:
-        texts[_MAX_NAMED:] = [f"{len(texts) - _MAX_NAMED} more"]
-    return listed(texts)
-
-
-def _counted_costs(answer: Answer, costs: Sequence[Difference]) -> str:
-    """Name the metrics with the largest regressions, and count the workloads on which each is worse."""
-    largest_first = sorted(costs, key=lambda cost: -cost.share)
-    places: dict[str, list[str]] = {}
-    for cost in largest_first:
-        places.setdefault(_direction(cost.overall or cost), []).append(cost.workload)
-    named = list(places.items())[:MAX_NAMED_REGRESSIONS]
-    total = len(answer.workloads)
-    texts = []
-    for name, workloads in named:
-        counted = f"{len(workloads)} of {total} {answer.workload_noun}s"
-        texts.append(f"{name} on {answer.workloads[workloads[0]] if len(workloads) == 1 else counted}")
-    text = listed(texts)
-    if all(len(workloads) == total for _, workloads in named):
-        return text
-    # The tables also show the differences that are small.
-    return f"{text}, not counting small changes"
-
-
-def _outcomes(answer: Answer, differences: Sequence[Difference]) -> str:
-    """Group a few workloads by their verdict, and name them with their changes."""
-    groups: dict[str, list[Difference]] = {}
-    for difference in differences:
-        has_verdict = difference.verdict not in ("undecided", "untested", "exploratory")
-        groups.setdefault(difference.verdict if has_verdict else "no verdict", []).append(difference)
-    parts = []
-    for outcome, group in groups.items():
-        if outcome in ("equal", INCOMPARABLE):
-            places = _places(answer, [one.workload for one in group])
-        else:
-            places = listed([f"{answer.workloads[one.workload]} ({_change(one, one.change)})" for one in group])
-        caveats = {caveat(one) for one in group}
-        if outcome == "no verdict" and len(caveats) == 1:
-            parts.append(f"{places}: {caveats.pop()}")
-        else:
-            parts.append(f"{outcome} on {places}")
-    return "; ".join(parts)
-
-
-def _places(answer: Answer, workloads: Sequence[str]) -> str:
-    if len(workloads) > _MAX_NAMED:
-        return f"{len(workloads)} of {len(answer.workloads)} {answer.workload_noun}s"
-    return listed([answer.workloads[workload] for workload in workloads])
 
 
 # --- what voids or qualifies the result ---------------------------------------------------------------------------
@@ -948,42 +580,20 @@ def _refusals(answer: Answer) -> Iterator[str]:
         yield f"{policy} placed no pod{scope}: {own[0].sentence()}."
 
 
-def _fault(answer: Answer, bar: Bar, subject: str) -> str:
-    """State what a policy did, and where, with the evidence from the first of these workloads."""
-    first, *others = bar.workloads
-    scope = f" on {answer.workloads[first]}" if len(answer.workloads) > 1 else ""
-    more = f", and likewise on {count(len(others), f'more {answer.workload_noun}')}" if others else ""
-    evidence = bar.gap.evidence
-    if isinstance(bar.gap, Shortfall) and answer.service_columns:  # Kubernetes' word for services and jobs alike
-        evidence = evidence.replace("jobs", "workloads")
-    return f"{bar.gap.fault(subject, bar.other)}{scope} ({evidence}){more}"
-
-
-def _bar(answer: Answer, bar: Bar) -> Sentence:
-    fault = _fault(answer, bar, bar.policy)
-    return f"{fault}." if isinstance(bar.gap, Shortfall) else Advised(fault, bar.gap.advice)
-
-
-def _voids(bar: Bar) -> bool:
-    """Return whether a reader has to know of a bar before the result."""
-    return isinstance(bar.gap, Violation | Conflict)
-
-
-def _violations(answer: Answer) -> list[Sentence]:
-    return [_bar(answer, bar) for bar in answer.bars if _voids(bar)]
-
-
 def _other_bars(answer: Answer) -> Iterator[Sentence]:
-    """State the bars that neither the opening nor a result has stated."""
-    results = [result.difference for result in answer.grid_results] or [one.result for one in answer.findings]
-    stated = [result.bar[:2] for result in results if result.bar]
-    bars = [bar for bar in answer.bars if not _voids(bar) and bar[:2] not in stated]
-    yield from (f"Trade-off: {_bar(answer, bar)}" for bar in bars if bar.is_trade_off)
-    for kind, summary in ((Shortfall, "Less work also rules out"), (Breach, "A limit also rules out")):
-        alike = [bar for bar in bars if isinstance(bar.gap, kind) and not bar.is_trade_off]
-        yield from (_bar(answer, bar) for bar in alike[:1])
-        if alike[1:]:
-            yield f"{summary} {names([bar.policy for bar in alike[1:]])}."
+    """State the bars that no line has: the first of each kind, and who else has that kind."""
+    stated = [{bar.policy, bar.other} for matchup in answer.matchups if (bar := matchup.result.decision.bar)]
+    by_kind: dict[type, list[Bar]] = {}
+    for bar in answer.bars:
+        if bar.is_forgone_work:
+            yield f"However, {_fault(answer, bar)}."
+        elif {bar.policy, bar.other} not in stated:
+            by_kind.setdefault(type(bar.gap), []).append(bar)
+    for first, *others in by_kind.values():
+        yield Advised(_fault(answer, first), first.gap.advice)
+        if others:
+            kind = "A limit" if first.breach else "Less work" if first.is_less_work else "A rule"
+            yield f"{kind} also rules out {names([bar.policy for bar in others])}."
 
 
 def _selection(answer: Answer) -> Iterator[str]:
@@ -996,7 +606,7 @@ def _selection(answer: Answer) -> Iterator[str]:
     if not sizes:
         return
     text = listed([f"{policy} was chosen from {size} variants" for policy, size in sizes.items()])
-    if any(finding.result.evidence.variants > 1 for finding in answer.findings):
+    if any(finding.result.decision.variants > 1 for finding in answer.findings):
         text += ", and the test is stricter to make up for that"
     yield f"{text}."
 
@@ -1119,7 +729,7 @@ def _rollout(answer: Answer, rollout: Rollout) -> Iterator[Sentence]:
     for policy, pods in rollout.replaced.items():
         if pods > 0:
             yield Background(f"{policy} has to replace {count(round(pods), 'running pod', ',')}.")
-    if any(finding.result.evidence.replicates > 1 for finding in answer.findings):
+    if any(finding.result.found.n > 1 for finding in answer.findings):
         yield Background("All seeds replay the same days, so other days may give another result.")
     if answer.assumptions.counts_removable:
         yield Advised("Nothing removes the empty nodes, although they count as saved", "`--autoscale` simulates that")

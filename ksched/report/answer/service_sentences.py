@@ -7,8 +7,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 from ksched.common.nouns import count
+from ksched.report.analysis.difference import Difference
 from ksched.report.analysis.risks import Harm, risk_metrics
-from ksched.report.answer.record import Difference, Finding, Patches, PatchNote
+from ksched.report.answer.record import Finding, Patches, PatchNote
 from ksched.report.page.numbers import FEW, listed, pair_scale
 
 _HOURS_A_MONTH = 730

@@ -15,7 +15,7 @@ from ksched.common.significance import fewest_replicates
 from ksched.common.stored_notes import import_records, run_warnings
 from ksched.common.warning_record import LIKELY_SELECTOR, Rank, WarningRecord, of_kind, unseen
 from ksched.errors import NoReplay, PluginError
-from ksched.question import MEAN_JCT, OF_SNAPSHOT, SNAPSHOT, WORKFLOW_COMPLETION
+from ksched.question import MEAN_JCT, OF_SNAPSHOT, WORKFLOW_COMPLETION
 from ksched.report.analysis.advantages import foresight, unscored_placements
 from ksched.report.analysis.comparison import PRIMARY, Comparison, has_reason
 from ksched.report.analysis.conflicts import rule_warnings
@@ -377,16 +377,7 @@ def _replication(comparison: Comparison) -> list[str]:
         if _measured_in_part(comparison, comparison.workloads):
             return [f"Every {comparison.replicate_name} gives the same differences, which have no confidence interval."]
         return ["The seed changes nothing: differences are exact for this workload and have no confidence interval."]
-    is_untestable = has_reason(comparison, Reason.WINDOWS, Reason.CONGESTED, Reason.UNTESTED_METRIC)
-    rows = comparison.frame[differs & (comparison.frame["family"] == PRIMARY) & ~is_untestable]
-    if not len(rows) or comparison.question.topic is SNAPSHOT:
-        return []
-    tests = min(comparison.test_count(*cell) for cell in zip(rows["policy"], rows["workload"], strict=True))
-    if rows["p_typical"].isna().all():  # nothing was tested yet, but every metric that differs would be
-        tests = int(rows.groupby(["policy", "workload"]).size().min())
-    has_verdict = rows["verdict"].isin(["better", "worse", "higher", "lower"]).any()
-    text = unreachable(int(rows["n"].max()), tests, comparison.replicate_name, comparison.is_resampled)
-    return [f"{capitalised(text)}."] if text and not has_verdict else []
+    return []
 
 
 def unreachable(replicates: int, tests: int, name: str, is_resampled: bool = False) -> str:

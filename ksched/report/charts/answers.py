@@ -12,8 +12,8 @@ import pandas as pd
 
 from ksched.question import NODES_IN_USE, OF_NODES_IN_USE, OF_NODES_PROVISIONED
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.answer.differences import shown_bound
-from ksched.report.answer.record import MetricColumn
 from ksched.report.charts.curves import DEMAND, time_figures
 from ksched.report.charts.figure import NEUTRAL, Figure, Spec
 from ksched.report.charts.spec import Quantity, band_note, chart, policy_lines, time_axis

@@ -8,12 +8,12 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
-from ksched.report.analysis.comparison import INCOMPARABLE, TRADE_OFF, Comparison, change_on_shared_scale
+from ksched.report.analysis.comparison import Comparison, change_on_shared_scale
+from ksched.report.analysis.difference import INCOMPARABLE, TRADE_OFF, MetricColumn
 from ksched.report.analysis.estimates import changes_of
 from ksched.report.answer.columns import HEADLINES, column_name, headline_columns, rows_of
 from ksched.report.answer.differences import is_marked_incomparable
 from ksched.report.answer.leaders import ranks
-from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import VERDICT_NAMES
 from ksched.report.charts.figure import NEUTRAL, VERDICT_COLOURS, Figure, Spec
 from ksched.report.charts.spec import (
@@ -83,7 +83,9 @@ def _dots(comparison: Comparison, row: Mapping[Any, Any], value: Quantity) -> li
     differences = pairs["value"] - pairs["baseline"]
     if not change_on_shared_scale(comparison, row).is_relative:
         return list(differences / value.factor)
-    changes, is_log_ratio = changes_of(comparison.metrics[row["metric"]], pairs)
+    changes, is_log_ratio = changes_of(
+        comparison.metrics[row["metric"]], {seed: tuple(own) for seed, *own in pairs.itertuples()}
+    )
     if is_log_ratio:
         return list(100 * np.expm1(changes))
     percent = (100 * differences / pairs["baseline"].abs()).mask(differences == 0, 0.0)
@@ -103,15 +105,16 @@ def _change_point(comparison: Comparison, row: Mapping[Any, Any], value: Quantit
         size = row["diff"]
         factor = value.factor
         unit = "pp" if row["unit"] == "%" else value.axis_unit or row["unit"]
-    # Without a test there is no verdict, but a saved figure must still show that a lead is no win.
-    is_void = is_marked_incomparable(comparison, row) and row["verdict"] != TRADE_OFF
-    verdict = INCOMPARABLE if is_void else row["verdict"]
+    verdict = row["verdict"]
     return {
         "policy": row["policy"],
         "panel": with_unit(panel, unit),
         "metric": column.title,
         "verdict": verdict,
-        "result": _RESULTS[verdict],
+        # Without a test there is no verdict, but a saved figure must still show that a lead is no win.
+        "result": _RESULTS[
+            INCOMPARABLE if is_marked_incomparable(comparison, row) and verdict != TRADE_OFF else verdict
+        ],
         "diff": size / factor,
         # Without an interval the rule shrinks to the point, so that every panel has an extent.
         "lo": (tested.low if cell.interval else size) / factor,

@@ -10,9 +10,9 @@ from typing import Any
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.answer.columns import column_name
 from ksched.report.answer.differences import is_of_subset
-from ksched.report.answer.record import MetricColumn
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Spec, csv_data
 from ksched.report.page.numbers import Scale, capitalised, scale, with_unit
 from ksched.report.page.tables import OTHER_PODS, column_scale

@@ -10,8 +10,8 @@ import pandas as pd
 
 from ksched.report.analysis.axes import AxisScale, axis_scales
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.answer.columns import HEADLINES, heading, other_primary_columns, rows_of
-from ksched.report.answer.record import MetricColumn
 from ksched.report.charts.figure import VERDICT_COLOURS, Figure, Spec
 from ksched.report.charts.markers import marked_line_styles
 from ksched.report.charts.spec import (

@@ -11,13 +11,11 @@ from typing import NamedTuple
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.analysis.judge import Breach
+from ksched.report.analysis.difference import INCOMPARABLE, SMALL_CHANGE, Bar, MetricColumn
 from ksched.report.analysis.primary import chosen_metrics
 from ksched.report.answer.columns import columns_of
-from ksched.report.answer.differences import differs_visibly, shown_bound
+from ksched.report.answer.differences import bar_of, differs_visibly, shown_bound
 from ksched.report.answer.guardrails import reference_size, trade_off_metrics
-from ksched.report.answer.leaders import bar_of
-from ksched.report.answer.record import SMALL_CHANGE, MetricColumn
 from ksched.report.answer.selection import by_swept_policy, swept_values
 from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure, Spec
 from ksched.report.charts.spec import Quantity, chart, mapped, mark, scaled, subset_note, tooltip, with_note
@@ -46,13 +44,13 @@ class Axis(NamedTuple):
 
 
 class Point(NamedTuple):
-    """A policy or, with a ``label``, one of its variants. One that ``is_barred`` cannot win."""
+    """A policy or, with a ``label``, one of its variants. ``bar`` says why it cannot win, if so."""
 
     policy: str
     label: str
     cost: float
     value: float
-    is_barred: bool = False
+    bar: str = ""
 
 
 def trade_off(
@@ -84,24 +82,31 @@ def trade_off(
         colours[legend] = PALETTE[(position - 1) % len(PALETTE)] if position else NEUTRAL
         for policy in variants:
             label = "/".join(swept_values(comparison, policy, workload).values())
-            is_barred = bool(bar_of(comparison, policy, workload, answer))
+            bar = _bar_text(bar_of(comparison, policy, workload, answer))
             own_cost, own_value = means[policy]
-            points.append(Point(legend, label, own_cost / cost_factor, own_value / value_factor, is_barred))
+            points.append(Point(legend, label, own_cost / cost_factor, own_value / value_factor, bar))
     title = f"{answer.title} against {comparison.metrics[cost.metric].noun(cost.part)}"
     # Nodes in use show their bound over time, and that of a job's time is too far below to share an axis.
     bound = math.nan
     if comparison.metrics[answer.metric].topic == "cost":
         bound = shown_bound(comparison, workload, answer) / value_factor
     figure = trade_off_figure(title, points, cost_axis, value_axis, colours=list(colours.values()), bound=bound)
-    for risk in _exceeded_risks(comparison, workload)[:1]:
-        if risk.metric == cost.metric:
-            figure.spec["layer"] += _limit_marks(risk.limit / cost_factor)
+    for metric, limit in _broken_limits(comparison, workload)[:1]:
+        if metric == cost.metric:
+            figure.spec["layer"] += _limit_marks(limit / cost_factor)
     return [replace(figure, spec=with_note(figure.spec, subset_note(comparison, [workload], [cost, answer])))]
 
 
-def _exceeded_risks(comparison: Comparison, workload: str) -> list[Breach]:
-    gaps = (bar_of(comparison, policy, workload, comparison.answer.column) for policy in comparison.policies)
-    return [gap for gap in gaps if isinstance(gap, Breach)]
+def _bar_text(bar: Bar | None) -> str:
+    if bar is None:
+        return ""
+    return f"beyond the limit on {bar.breach.noun}" if bar.breach else INCOMPARABLE
+
+
+def _broken_limits(comparison: Comparison, workload: str) -> list[tuple[str, float]]:
+    """List the metric and the value of each limit that a policy breaks."""
+    bars = (bar_of(comparison, policy, workload, comparison.answer.column) for policy in comparison.policies[1:])
+    return [(bar.breach.metric, bar.breach.limit) for bar in bars if bar and bar.breach]
 
 
 def _limit_marks(limit: float) -> list[Spec]:
@@ -134,7 +139,7 @@ def main_cost(comparison: Comparison, workload: str, answer: MetricColumn) -> Me
     if comparison.metrics[answer.metric].better == "none":
         return None
     value_axis = Axis("", comparison.metrics[answer.metric].better)
-    barring = [risk.metric for risk in _exceeded_risks(comparison, workload)[:1]]
+    barring = [metric for metric, _ in _broken_limits(comparison, workload)[:1]]
     weights = {}
     of_risks = columns_of(comparison, [(name, "") for name in barring])
     for column in (*of_risks, *trade_off_metrics(comparison, answer)):
@@ -167,7 +172,7 @@ def trade_off_figure(
     bound: float = math.nan,
 ) -> Figure:
     """Draw points, with a line through the variants of each policy, and the lower ``bound`` of the value if given."""
-    frame = pd.DataFrame(points).drop(columns="is_barred").reset_index(names="order")
+    frame = pd.DataFrame(points).drop(columns="bar").reset_index(names="order")
     frame["standing"] = [_standing(point, points, cost, value) for point in points]
     # A label faces away from the other kind of point, where there is more space.
     frame["is_below"] = ((frame["standing"] == "not dominated") == (value.better == "lower")).astype(int)
@@ -196,7 +201,7 @@ def trade_off_figure(
 
     caption = "A hollow point is dominated: another has a better mean on one axis, and no worse on the other."
     hollow = sorted(set(frame["standing"]) - {"not dominated"})
-    if "incomparable" in hollow:
+    if any(point.bar for point in points):
         caption += " One that did less work, broke a rule or exceeds a risk limit is hollow too."
     # A figure's file has no caption, so the marks are named in place.
     if hollow:
@@ -209,13 +214,13 @@ def trade_off_figure(
 
 
 def _standing(point: Point, points: Sequence[Point], cost: Axis, value: Axis) -> str:
-    if point.is_barred:
-        return "incomparable"
+    if point.bar:
+        return point.bar
     if "none" in (cost.better, value.better):
         return "not dominated"
     for other in points:
         leads = (cost.loss(point.cost - other.cost), value.loss(point.value - other.value))
-        if not other.is_barred and min(leads) >= 0 and max(leads) > 0:
+        if not other.bar and min(leads) >= 0 and max(leads) > 0:
             return "dominated"
     return "not dominated"
 

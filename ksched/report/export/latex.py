@@ -10,8 +10,8 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.analysis.grid import labelled
-from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import headline
 from ksched.report.page.numbers import NOTHING
 from ksched.report.page.overview import describe_workload, metric_notes, scope

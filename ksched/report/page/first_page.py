@@ -6,8 +6,8 @@ from collections.abc import Collection, Sequence
 from fnmatch import fnmatchcase
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.answer.columns import differs
-from ksched.report.answer.record import MetricColumn
 from ksched.report.charts.figure import Figure
 
 _PICTURES = {
@@ -49,7 +49,8 @@ def first_figures(comparison: Comparison, figures: Sequence[Figure], *, has_swee
         pictures = [name for name in pictures if name in by_name]
 
     names = ["change", *pictures[:1]]
-    if any(finding.named_costs or finding.rival_costs or finding.chosen_from > 1 for finding in answer.findings):
+    has_regression = any(matchup.regressions for matchup in answer.matchups)
+    if has_regression or any(finding.chosen_from > 1 for finding in answer.findings):
         names.append("trade_off")
     return [by_name[name] for name in dict.fromkeys([*names, *pictures]) if name in by_name]
 

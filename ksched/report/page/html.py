@@ -22,9 +22,9 @@ from ksched.errors import PluginError
 from ksched.report import charts
 from ksched.report.analysis.axes import varied_axes
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.analysis.divergence import Divergence
 from ksched.report.answer import validity
-from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import headline
 from ksched.report.answer.service_sentences import next_steps
 from ksched.report.cache import chart_library

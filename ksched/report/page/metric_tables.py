@@ -7,8 +7,8 @@ from dataclasses import replace
 from itertools import product
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.answer.columns import columns_of
-from ksched.report.answer.record import MetricColumn
 from ksched.report.metrics.registry import has_shipped_code
 from ksched.report.page.summary_table import summary_table
 from ksched.report.page.tables import (

@@ -13,10 +13,9 @@ from ksched.common.result_directory.layout import CELL, POLICIES_FILE, SEPARATE_
 from ksched.common.significance import SIGNIFICANT
 from ksched.report.analysis.comparison import Comparison, has_reason
 from ksched.report.analysis.diagnosis import WorkloadProfile, is_synthetic, seed_variation
+from ksched.report.analysis.difference import VERDICTS, MetricColumn
 from ksched.report.analysis.reasons import Reason
 from ksched.report.answer.assumptions import idle_power
-from ksched.report.answer.differences import VERDICTS
-from ksched.report.answer.record import MetricColumn
 from ksched.report.answer.sentences import IDLE_POWER
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import listed, scale

@@ -12,17 +12,16 @@ from rich.text import Text
 
 from ksched.common.nouns import count, first_of
 from ksched.common.plugin_warnings import any_printed, not_printed
-from ksched.common.result_directory.layout import TABLE
 from ksched.common.stored_notes import import_records
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.reasons import OBJECTIONS, Reason
 from ksched.report.answer import validity
 from ksched.report.answer.columns import cells_of, column_name
 from ksched.report.answer.differences import from_baseline, gap_closed, shown_bound
 from ksched.report.answer.leaders import standings
-from ksched.report.answer.record import Significance
 from ksched.report.answer.selection import by_swept_policy, costs_against
-from ksched.report.answer.sentences import MAX_WORDS, Background, caveat, headline, limits
+from ksched.report.answer.sentences import Background, caveat, headline, limits
 from ksched.report.page.numbers import listed
 from ksched.report.page.overview import describe_workload, origin_of, scope
 from ksched.report.page.sections.explanation import explanation
@@ -47,16 +46,9 @@ def one_screen(comparison: Comparison, width: int) -> RenderableType:
     answer = comparison.answer
     words = headline(answer)
     prose = _hanging_lines(words.lead, width, "bold")
-    others = _hanging_lines(words.others, width)
     notes = [str(sentence) for sentence in limits(answer) if not isinstance(sentence, Background)]
-    below: list[Text] = []
-    if len(f"{words.lead} {words.others}".split()) > MAX_WORDS:
-        below += others
-    else:
-        prose += others
-
     table = list(_table_lines(comparison, width))
-    below.append(Text(" ".join(notes).strip()))
+    below = [*_hanging_lines(words.others, width), Text(" ".join(notes).strip())]
     if not answer.service_columns:  # these have their next steps instead
         below += map(Text, explanation(comparison, with_cause=False))
     below += step_lines(comparison)
@@ -101,7 +93,7 @@ def _shown_rows(comparison: Comparison, policies: Sequence[str]) -> list[list[Ro
 def _shown_policies(comparison: Comparison) -> list[str]:
     """Select the policies that the prose names, their variants, and the best of the others."""
     answer = comparison.answer
-    rivals = [finding.rival.other for finding in answer.findings if finding.rival]
+    rivals = [matchup.result.other for matchup in answer.matchups]
     shown = {comparison.baseline, *answer.policies, *rivals, *_variants(comparison)}
     for policy in (*standings(comparison, comparison.workloads[0], answer.column), *comparison.policies):
         if len(shown) < _MAX_POLICIES:
@@ -123,11 +115,8 @@ def _warnings(comparison: Comparison) -> Iterator[str]:
     total = len(warnings)
     if is_of_dumps(comparison):
         warnings = validity.ranked_warnings(comparison, lambda own: shortened(not_printed(own)))
-    # The prose and the footnote say that there is no verdict, and how many tables it needs.
-    lacks_tables = comparison.replicate_name == TABLE and any(
-        finding.result.evidence.needed for finding in comparison.answer.findings
-    )
-    if len(comparison.seeds) <= 1 or lacks_tables:
+    # The prose and the footnote say that there is no verdict.
+    if len(comparison.seeds) <= 1:
         total -= sum(warning.kind == "no-verdict" for warning in warnings)
         warnings = [warning for warning in warnings if warning.kind != "no-verdict"]
     decisive = sum(warning.rank is Rank.DECISIVE for warning in warnings)
@@ -183,7 +172,7 @@ def _objections(comparison: Comparison) -> Iterator[str]:
     names_by_reason: dict[str, list[str]] = {}
     for policy, workload in cells_of(comparison):
         difference = from_baseline(comparison, policy, workload, answer.column)
-        if difference and difference.evidence.significance in (Significance.CONTRADICTED, Significance.LIKELY):
+        if difference and difference.decision.reason in (*OBJECTIONS, Reason.CORRECTED):
             where = f" on {answer.workloads[workload]}" if len(answer.workloads) > 1 else ""
             names_by_reason.setdefault(caveat(difference), []).append(f"{policy}{where}")
     stated = {caveat(finding.result) for finding in answer.findings if len(answer.workloads) == 1}

@@ -12,8 +12,8 @@ from collections.abc import Collection, Sequence
 from rich.text import Text
 
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.answer.differences import recorded_value
-from ksched.report.answer.record import MetricColumn
 from ksched.report.page.tables import UNEQUAL_WORK, Cell, Matrix, column_scale, metric_cell
 
 RECORDED = "recorded"

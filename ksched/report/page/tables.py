@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING
 
 import pandas as pd
 
-from ksched.report.analysis.comparison import Comparison, all_frame_rows
+from ksched.report.analysis.comparison import Comparison, all_frame_rows, change_on_shared_scale
+from ksched.report.analysis.difference import VERDICTS, Difference, MetricColumn
 from ksched.report.answer.columns import columns_of
-from ksched.report.answer.differences import VERDICTS, from_baseline, is_marked_incomparable, is_of_subset
-from ksched.report.answer.record import Difference, MetricColumn
+from ksched.report.answer.differences import from_baseline, is_marked_incomparable, is_of_subset
 from ksched.report.answer.sentences import VERDICT_NAMES, caveat
 from ksched.report.page.numbers import (
     Change,
@@ -135,9 +135,10 @@ def column_scale(comparison: Comparison, columns: Sequence[MetricColumn], worklo
     if shown.factor != overall.factor:
         shown = in_unit_of(overall, means(workloads))
     # A difference that the answer names must be visible, and so must one that has a verdict.
-    for finding in comparison.answer.findings:
-        for named in (finding.result, finding.rival, *finding.named_costs, *finding.rival_costs):
-            if named and named.column in columns and named.workload in workloads and not named.is_tie:
+    for matchup in comparison.answer.matchups:
+        differences = (matchup.result, *matchup.regressions)
+        for named in (cell for difference in differences for cell in difference.cells or [difference]):
+            if named.column in columns and named.workload in workloads and not named.is_tie:
                 shown = separating(shown, named.value, named.other_value)
     for policy, workload, column in itertools.product(comparison.policies, workloads, columns):
         row = comparison.row(policy, workload, column.metric, column.part)
@@ -202,9 +203,9 @@ def metric_cell(
     if is_marked_incomparable(comparison, row):
         change += UNEQUAL_WORK
     test = {"verdict": verdict_text(difference), "better/tied/worse": replicate_counts(difference)}
-    typical = difference.evidence.typical
+    typical = change_on_shared_scale(comparison, row) if difference.interval else None
     # The interval of a resampled trace belongs to its own change.
-    if typical and not difference.evidence.is_resampled:
+    if typical and not difference.is_resampled:
         test["typical change"] = change_text(Change(typical.size, is_relative=typical.is_relative), shown)
     test[_INTERVAL] = range_text(typical, difference.unit) if typical else ""
     test |= {label: "" if math.isnan(row[key]) else p_text(row[key]) for key, label in _P_VALUES.items()}
@@ -214,19 +215,17 @@ def metric_cell(
 
 def verdict_text(difference: Difference) -> str:
     """State the verdict on a primary metric, or why it has none."""
-    if math.isnan(difference.evidence.p_holm):
+    if math.isnan(difference.decision.p_holm):
         return ""
     return caveat(difference) or VERDICT_NAMES[difference.verdict]
 
 
 def replicate_counts(difference: Difference) -> str:
     """Format in how many replicates a policy is better, tied and worse: "7/0/1"; "" if that is no evidence."""
-    evidence = difference.evidence
-    if evidence.replicates < 2 or evidence.is_resampled:
+    if difference.found.n < 2 or difference.is_resampled:
         return ""
-    if difference.metric.better == "none":
-        return f"{evidence.wins} higher, {evidence.losses} lower"
-    return f"{evidence.wins}/{evidence.ties}/{evidence.losses}"
+    wins, ties, losses = difference.counts
+    return f"{wins} higher, {losses} lower" if difference.metric.better == "none" else f"{wins}/{ties}/{losses}"
 
 
 def legends(comparison: Comparison, shown: Collection[tuple[str, MetricColumn]] | None = None) -> list[str]:

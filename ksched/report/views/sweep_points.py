@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from functools import cache
 from typing import Any, NamedTuple
 
@@ -12,10 +12,11 @@ import pandas as pd
 
 from ksched.report.analysis.axes import axis_scales, varied_axes
 from ksched.report.analysis.comparison import KEYS, Comparison
+from ksched.report.analysis.difference import Difference, MetricColumn
 from ksched.report.analysis.grid import joined, labelled
 from ksched.report.analysis.own_intervals import own_interval
-from ksched.report.answer.differences import is_resampled
-from ksched.report.answer.record import MetricColumn
+from ksched.report.analysis.reasons import OBJECTIONS
+from ksched.report.answer.differences import from_baseline
 from ksched.report.data.results import POLICY_AXIS
 from ksched.report.page.numbers import has_typical
 from ksched.report.page.tables import column_scale
@@ -122,21 +123,21 @@ def _paired_point(comparison: Comparison, policy: str, workload: str, column: Me
     if point.baseline:
         return point
     row = comparison.row(policy, *key)
-    estimate = comparison.estimate(policy, *key)
-    if row is None or estimate is None:
+    difference = from_baseline(comparison, policy, workload, column)
+    if row is None or difference is None:
         return None
-    has_objection = estimate.objection is not None
+    has_objection = difference.decision.reason in OBJECTIONS
     point = point._replace(diff=row["diff"])
-    if has_objection or not has_typical(row) or _mostly_ties(row):
+    if has_objection or not has_typical(row) or _mostly_ties(difference):
         return point._replace(objection=int(has_objection), has_interval=0)
     unit = row["baseline"] / 100 if row["typical_is_relative"] else 1
     low, high = (base + row[name] * unit for name in ("typical_lo", "typical_hi"))
     return _within_range(point._replace(lo=low, hi=high), row["unit"], [row["value"], row["baseline"]])
 
 
-def _mostly_ties(row: Mapping[str, Any]) -> bool:
+def _mostly_ties(difference: Difference) -> bool:
     """Return whether the typical change, which drops ties, describes at most half of the replicates."""
-    return not is_resampled(row) and bool(2 * row["n_tied"] >= row["n"])
+    return not difference.is_resampled and 2 * difference.typical.tied >= difference.found.n
 
 
 def _within_range(point: _Point, unit: str, measured: Sequence[float]) -> _Point:

@@ -5,7 +5,6 @@ from dataclasses import replace
 
 import numpy as np
 import pytest
-
 from ksched.report.answer.grid_estimates import GridEstimates, overall_table
 
 from .invented import invented

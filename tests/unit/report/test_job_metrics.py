@@ -12,8 +12,8 @@ from rich.console import Console
 import ksched
 from ksched.errors import InputError
 from ksched.report import Comparison, compare, comparison_table, metric
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.answer import validity
-from ksched.report.answer.record import MetricColumn
 from ksched.report.page.tables import job_counts, metric_cell
 from tests.unit.experiments.small import GIB, S, make_trace
 

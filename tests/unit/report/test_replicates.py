@@ -11,8 +11,8 @@ import pytest
 
 from ksched.report import Comparison, Results, Run, RunTables, all_metrics, compare, write_report
 from ksched.report.analysis.diagnosis import workload_profile
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.answer import validity
-from ksched.report.answer.record import MetricColumn
 from ksched.report.export.latex import main_table
 from ksched.report.page import overview
 from ksched.report.views import node_use, series

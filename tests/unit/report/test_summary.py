@@ -13,10 +13,10 @@ import pytest
 
 from ksched.report import Comparison, all_metrics, compare, open_results
 from ksched.report.analysis.diagnosis import STILL_COMPARED, Fingerprint, seed_variation
+from ksched.report.analysis.difference import Difference, MetricColumn
 from ksched.report.answer import validity
 from ksched.report.answer.columns import answer_column
 from ksched.report.answer.leaders import ranks
-from ksched.report.answer.record import Difference, MetricColumn
 from ksched.report.answer.sentences import clause, names
 from ksched.report.page.numbers import Change, change, range_text, scale
 from ksched.report.page.tables import metric_cell

@@ -14,8 +14,8 @@ import pytest
 
 from ksched.report import Comparison, charts, compare, open_results, write_report
 from ksched.report.analysis.axes import axis_scales
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.analysis.own_intervals import own_interval
-from ksched.report.answer.record import MetricColumn
 from ksched.report.charts.heat_maps import matrix
 from ksched.report.charts.sweep import sweeps
 from ksched.report.views.sweep_points import sweep

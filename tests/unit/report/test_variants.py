@@ -12,11 +12,12 @@ from rich.console import Console
 
 import ksched
 from ksched.framework import BestOnlyNormalizer
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.analysis.preferences import preference_warnings
 from ksched.report.analysis.variants import PairedTest, corrected_p, variant_sets
 from ksched.report.analysis.work import Work
 from ksched.report.answer.differences import from_baseline
-from ksched.report.answer.record import Assumptions, MetricColumn
+from ksched.report.answer.record import Assumptions
 from ksched.report.answer.sentences import headline
 from ksched.report.charts.by_policy import change
 from ksched.report.charts.trade_off import main_cost, trade_off

@@ -10,9 +10,9 @@ from rich.console import Console
 from scipy import stats
 
 import ksched
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.analysis.reasons import Reason
 from ksched.report.answer.differences import gap_closed
-from ksched.report.answer.record import MetricColumn
 from ksched.report.export.latex import escape, main_table
 from ksched.report.page import html
 from ksched.report.page.screen import one_screen

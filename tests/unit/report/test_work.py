@@ -5,11 +5,11 @@ from __future__ import annotations
 import pyarrow as pa
 import pytest
 
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.analysis.judge import less_work
 from ksched.report.analysis.limits import Tolerance
 from ksched.report.analysis.work import Work, work_of
 from ksched.report.answer.leaders import ranks
-from ksched.report.answer.record import MetricColumn
 from ksched.report.metrics.registry import all_metrics
 from tests.unit.report.answers import finding
 

@@ -10,8 +10,8 @@ import pytest
 import ksched
 from ksched.errors import InputError
 from ksched.features.autoscaling.report import explanation
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.answer.differences import recorded_value
-from ksched.report.answer.record import MetricColumn
 from ksched.traces import load_trace
 from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.recorded.scaled_pools import recorded_autoscaler, scaled_pools

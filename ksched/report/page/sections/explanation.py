@@ -13,8 +13,8 @@ from ksched.report.analysis.causes import SPLIT, TIME_ON_NODES
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.grid import joined
 from ksched.report.answer.columns import column_name, columns_of
-from ksched.report.answer.differences import between, bound_of, from_baseline, gap_closed
-from ksched.report.answer.leaders import bar_of, overtakers
+from ksched.report.answer.differences import bar_of, between, bound_of, from_baseline, gap_closed
+from ksched.report.answer.leaders import overtakers
 from ksched.report.answer.record import MAX_NAMED_REGRESSIONS
 from ksched.report.answer.selection import costs_against
 from ksched.report.answer.sentences import costs_text

@@ -12,9 +12,9 @@ import pandas as pd
 
 from ksched.question import MEAN_JCT, MEAN_WAIT
 from ksched.report.analysis.comparison import Comparison
+from ksched.report.analysis.difference import Difference
 from ksched.report.answer.columns import columns_of
 from ksched.report.answer.differences import from_baseline
-from ksched.report.answer.record import Difference
 from ksched.report.charts.figure import Figure
 from ksched.report.charts.spec import Quantity, band_note, chart, mark, policy_lines, policy_styles, tooltip
 from ksched.report.data import column_arrays
