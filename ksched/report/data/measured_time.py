@@ -1,4 +1,4 @@
-"""Decide over which time the cluster is measured (docs/reference/rules/what-counts.md).
+"""Decide over which time the cluster is measured (docs/reference/rules/measurements.md).
 
 Node-hours, cost and energy are sums over all of the work, whenever it runs. Only a time that the input or the user
 states cuts such a sum: a horizon, a history, a window or a rollout. Without one, what no policy can switch off counts
