@@ -275,6 +275,11 @@ class Comparison:
             return math.nan
         return self._means.get((policy, workload, metric, part), math.nan)
 
+    def test_count(self, policy: str, workload: str) -> int:
+        """Count the tests in a policy's Holm correction: the distinct primary metrics that could be significant."""
+        differences = (self._differences.of((policy, self.baseline), workload, key) for key in self.primary)
+        return max((difference.decision.tests for difference in differences if difference), default=0)
+
     def causes(self, policy: str, workload: str) -> pd.DataFrame:
         """Split a policy's differences in mean wait and JCT by groups of jobs, as in the report's table ``causes``."""
         if (policy, workload) not in self._causes:
