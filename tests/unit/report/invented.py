@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 from types import SimpleNamespace
@@ -10,10 +12,14 @@ from unittest.mock import patch
 import pandas as pd
 
 from ksched.report.analysis.collection import Collected
-from ksched.report.analysis.comparison import PAIR_COLUMNS, Comparison, _among_variants, _estimates, _frame
+from ksched.report.analysis.comparison import Comparison, _cells, _frame, _pairs
+from ksched.report.analysis.differences import Differences
+from ksched.report.analysis.estimates import Estimator
+from ksched.report.analysis.judge import Eligibility
 from ksched.report.analysis.limits import limit_table
 from ksched.report.analysis.measures import Measures, PolicyRecord, Reading, Records
 from ksched.report.analysis.rules import Rules
+from ksched.report.analysis.variants import variant_sets
 from ksched.report.analysis.work import Work
 from ksched.report.answer import building
 from ksched.report.metrics.registry import all_metrics
@@ -27,6 +33,46 @@ class InventedComparison(Comparison):
     def answer(self):
         with patch.object(building, "collect_warnings", return_value=[]):  # they need real runs
             return building.build_answer(self)
+
+
+def _run(trace=""):
+    return SimpleNamespace(
+        pending_time_meaningful=True, facts={}, axes={}, replicate={}, run_id="", config={}, counts={},
+        trace={"name": trace},
+    )  # fmt: skip
+
+
+class InventedGrid:
+    """Plain seeds of one trace."""
+
+    continuous = separate = resampled = frozenset()
+
+    def __init__(self, per_run, policies):
+        self.policies = policies
+        self.baseline = policies[0]
+        self.workloads = tuple(per_run["workload"].unique())
+        self._runs = {workload: {} for workload in self.workloads}
+        for policy, workload, seed in per_run[["policy", "workload", "seed"]].itertuples(index=False):
+            self._runs[workload].setdefault(seed, {})[policy] = _run()
+
+    def of(self, workload):
+        return list(self._runs[workload].items())
+
+    def runs_of(self, workload, policy):
+        return [runs[policy] for _, runs in self.of(workload) if policy in runs]
+
+
+def _collected(per_run, baseline, records):
+    collected = Collected(records=records)
+    for policy, workload, seed, _, metric, part, value in per_run.itertuples(index=False):
+        collected.values.setdefault((workload, seed, policy), defaultdict(dict))[metric][part] = value
+    for (workload, seed, policy), metrics in collected.values.items():
+        base = collected.values.get((workload, seed, baseline), {})
+        collected.common[workload, seed, policy] = {
+            name: {part: (value, base.get(name, {}).get(part, math.nan)) for part, value in parts.items()}
+            for name, parts in metrics.items()
+        }
+    return collected
 
 
 def table(**keys):
@@ -65,23 +111,18 @@ def invented(
     first = next(iter(next(iter(values.values())).values()))
     by_workload = values if isinstance(first, Mapping) else {"demo": values}
     policies = tuple(next(iter(by_workload.values())))
-    rows, pairs = [], []
+    rows = []
     for workload, some in by_workload.items():
         for policy, metrics in some.items():
             for name, seeds in metrics.items():
                 metric, _, part = name.partition(".")
-                base = some[policies[0]].get(name, ())
                 for seed, value in enumerate(seeds):
-                    key = (policy, workload, str(seed))
-                    rows.append((*key, f"{workload}-{policy}-{seed}", metric, part, value))
-                    if policy != policies[0] and seed < len(base):
-                        pairs.append((*key, metric, part, value, base[seed], value - base[seed]))
+                    rows.append((policy, workload, str(seed), f"{workload}-{policy}-{seed}", metric, part, value))
     per_run = pd.DataFrame(rows, columns=["policy", "workload", "seed", "run_id", "metric", "part", "value"])
     measured = list(dict.fromkeys(zip(per_run["metric"], per_run["part"], strict=True)))
     tested = [key for key in measured if primary is None or ".".join(key).rstrip(".") in primary]
     known = all_metrics()
-    frame = pd.DataFrame(pairs, columns=PAIR_COLUMNS)
-    run = SimpleNamespace(pending_time_meaningful=True, facts={}, axes={}, replicate={}, run_id="", config={}, trace={})
+    run = _run()
     nothing = pd.DataFrame(columns=["policy"])
     limits = table(**keys)
     records = Records()
@@ -89,11 +130,14 @@ def invented(
         for policy, metrics in some.items():
             done = (work or {}).get(policy, Work(1.0, 1.0))
             records.by_cell[policy, workload] = record(metrics, limits, done, (rules or {}).get(policy, Rules()))
-    grid = SimpleNamespace(
-        of=lambda workload: [], continuous=set(), separate=set(), resampled=set(), baseline=policies[0]
+    grid = InventedGrid(per_run, policies)
+    collected = _collected(per_run, policies[0], records)
+    cells = {(p, w): {"policy": p, "load": w} for p in policies for w in by_workload}
+    estimator = Estimator(grid, collected, known)
+    differences = Differences(
+        estimator, Eligibility(records, limits, policies[0]), tested, variant_sets(cells, focus), {}
     )
-    estimates = _estimates(grid, known, frame, Collected())
-    estimates |= _among_variants(focus or policies, known, tested, frame, estimates)
+    parts = {name: [part for metric, part in measured if metric == name] for name, _ in measured}
     comparison = InventedComparison(
         results=SimpleNamespace(
             experiment={}, plan={"focus": focus}, axes={}, finished=[run], failed=(), planned=1, stopped="",
@@ -101,11 +145,9 @@ def invented(
         ),
         compared=("policy",), baseline=policies[0], policies=policies, workloads=tuple(by_workload),
         seeds=tuple(per_run["seed"].unique()), metrics=known,
-        frame=_frame(known, frame, Collected(records=records), set(tested), policies[0], estimates, limits),
-        pairs=frame,
-        per_run=per_run, cells={(p, w): {"policy": p, "load": w} for p in policies for w in by_workload},
-        overlap=nothing, censoring=nothing, fingerprints={}, primary=tuple(tested), _estimates=estimates,
-        _records=records, _limits=limits,
+        frame=_frame(differences, _cells(grid, parts), collected), pairs=_pairs(estimator, _cells(grid, parts)),
+        per_run=per_run, cells=cells, overlap=nothing, censoring=nothing, fingerprints={}, primary=tuple(tested),
+        _differences=differences,
     )  # fmt: skip
     comparison.__dict__["runs"] = {workload: {} for workload in by_workload}
     return comparison
