@@ -170,9 +170,10 @@ def without_lasting_tail(replay: RunTables, intervals: Arrays) -> Arrays:
 
     Otherwise the policy whose last job ends later would also pay for all services in the meantime.
     """
-    if not measured_time(replay).is_open:
+    end_us = timeline_of(replay).end_us
+    if measured_time(replay).is_instant or replay.run.t_end_us <= end_us:
         return intervals
-    until_us = np.clip(timeline_of(replay).end_us, intervals["begin"], intervals["end"])
+    until_us = np.clip(end_us, intervals["begin"], intervals["end"])
     is_lasting = (intervals["workload_pods"] > 0) & (intervals["ending_pods"] == 0)
     return intervals | {"end": np.where(is_lasting, until_us, intervals["end"])}
 
