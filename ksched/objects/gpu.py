@@ -9,7 +9,7 @@ none of them.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final
@@ -22,7 +22,10 @@ if TYPE_CHECKING:
     from ksched.objects.core.pod import Pod, PodSpec
 
 GPU_MILLI: Final = "alibabacloud.com/gpu-milli"
-WHOLE_GPU_RESOURCES: Final = ("nvidia.com/gpu", "amd.com/gpu")
+NVIDIA_GPU: Final = "nvidia.com/gpu"
+WHOLE_GPU_RESOURCES: Final = (NVIDIA_GPU, "amd.com/gpu")
+ANY_GPU: Final = "gpu"
+"""The name by which plugins read whole GPUs of any vendor."""
 GPU_RESOURCES: Final = (GPU_MILLI, *WHOLE_GPU_RESOURCES)
 MODEL_LABEL: Final = "alibabacloud.com/gpu-card-model"
 MODEL_LABELS: Final = (MODEL_LABEL, "nvidia.com/gpu.product", "amd.com/gpu.product-name")
@@ -38,6 +41,19 @@ _ACCELERATOR = re.compile(r".+/(v?gpu|gpu-milli|mig-\d.*|neuron(core|device)?|ga
 def is_accelerator(resource: str) -> bool:
     """Return whether a name is that of a device plugin's GPUs or other accelerators, of any vendor."""
     return _ACCELERATOR.fullmatch(resource) is not None
+
+
+def means_whole_gpus(name: str, resources: Container[str]) -> bool:
+    """Return whether a plugin that reads ``name`` gets a count of devices from objects with these ``resources``.
+
+    ``gpu`` counts the devices under any name. ``nvidia.com/gpu`` also counts those that are written in thousandths, as
+    all imported tables have them, but not those of another vendor. A resource of that very name has precedence.
+    """
+    if name in resources:
+        return False
+    if name == NVIDIA_GPU:
+        return GPU_MILLI in resources
+    return name == ANY_GPU
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,8 +9,8 @@ from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING, Literal
 
 from ksched.errors import nearest
-from ksched.objects import CPU, EPHEMERAL_STORAGE, MEMORY, PODS, Node, Pod, PodSpec, pod_requests
-from ksched.objects.gpu import GPU_MILLI, GPU_RESOURCES
+from ksched.objects import CPU, EPHEMERAL_STORAGE, MEMORY, PODS, Node, Pod, PodSpec, node_devices, pod_requests
+from ksched.objects.gpu import ANY_GPU, GPU_MILLI, GPU_RESOURCES, means_whole_gpus
 from ksched.objects.machinery.selectors import NodeSelectorRequirement, requirement_matches
 from ksched.objects.resources import pod_limits
 from ksched.objects.wellknown import (
@@ -101,6 +101,7 @@ class KnownNames:
         """The headers of the columns that the import left out, by "node" or "pod"."""
         self._requested: set[str] = set()
         self._preferences: list[NodeSelectorRequirement] = []
+        self._has_gpus = bool(table.devices.count.any())
         self._labels = table.labels
         self._has_metrics = table.metrics is not None
         self.names["resource"].update(table.offered())
@@ -117,6 +118,7 @@ class KnownNames:
             self.names["label"].update(node.metadata.labels)
             self.names["label value"].update(f"{key}={value}" for key, value in node.metadata.labels.items())
             self.names["annotation"].update(node.metadata.annotations)
+            self._has_gpus |= node_devices(node).count > 0
 
     def add_spec(self, spec: PodSpec) -> None:
         """Add the resources that a pod requests and limits, and its preferences."""
@@ -139,16 +141,24 @@ class KnownNames:
             return any(column in wanted for column in self._columns())
         if kind == "estimate":
             return ESTIMATED_RUN in self.names["pod annotation"]
+        if kind in ("resource", "limit") and self._counts_gpus(name):
+            return True
         return name in self.names[kind] or (kind == "resource" and name in self._requested)
+
+    def _counts_gpus(self, name: str) -> bool:
+        """Return whether a name stands for whole GPUs, and some node or pod has any."""
+        present = self.names["resource"] | self._requested
+        has_gpus = self._has_gpus or not present.isdisjoint(GPU_RESOURCES)
+        return has_gpus and means_whole_gpus(name, present)
 
     def resource_correction(self, name: str) -> str:
         """Say what to read in place of a resource that no node or pod has; "" if the input has nothing like it."""
         present = self.names["resource"] | self._requested
-        if name in present or name in self.names["limit"]:
+        if name in present or name in self.names["limit"] or self._counts_gpus(name):
             return ""
         meant = _meant_resource(name, present)
-        if meant == GPU_MILLI:
-            return f'write "{meant}", which counts thousandths of a GPU'
+        if meant == ANY_GPU:
+            return f'write "{meant}", which counts whole GPUs under any name'
         if meant:
             return f'write "{meant}"'
         for holder, headers in self.kept_columns.items():
@@ -224,8 +234,8 @@ class KnownNames:
         close = _closest_name(name, present_names)
         if kind == "resource":
             close = _meant_resource(name, present_names)
-        if close == GPU_MILLI:
-            return f'{text}; did you mean "{close}", which counts thousandths of a GPU?'
+        if kind == "resource" and close == ANY_GPU:
+            return f'{text}; did you mean "{close}", which counts whole GPUs under any name?'
         if close is not None:
             return f'{text}; did you mean "{close}"?'
         return f"{text}{effect}; {holder}s have: {_listed(present_names)}"
@@ -269,6 +279,12 @@ def _listed(names: Collection[str]) -> str:
 
 
 def _meant_resource(name: str, present: Collection[str]) -> str | None:
+    """Return the name to read in place of a missing resource. For GPUs, that is the one that works on any input."""
+    similar = _similar_resource(name, present)
+    return ANY_GPU if similar in GPU_RESOURCES else similar
+
+
+def _similar_resource(name: str, present: Collection[str]) -> str | None:
     """Return the resource that a missing name stands for. A well-formed name may also be that of other hardware."""
     if name in GPU_RESOURCES:  # vendors differ, but a job table counts the GPUs of any vendor in thousandths
         others = GPU_RESOURCES if name == GPU_MILLI else (GPU_MILLI,)
@@ -279,11 +295,13 @@ def _meant_resource(name: str, present: Collection[str]) -> str | None:
         # Names of one family, such as MIG profiles, differ in their digits.
         misspelt = [other for other in (*present, *GPU_RESOURCES) if _digits(other) == _digits(name)]
         for close in difflib.get_close_matches(name.lower(), misspelt, n=1, cutoff=_MIN_SIMILARITY):
-            return close if close in present else _meant_resource(close, present)
+            return close if close in present else _similar_resource(close, present)
         return None
     usual = _USUAL_NAMES.get(re.split("[-_ ]", name.lower())[0])
     if usual is not None:
         return usual if usual in present else None
+    if name.lower() in ("gpu", "gpus"):
+        return next((other for other in GPU_RESOURCES if other in present), None)
     if "gpu" in name.lower():  # it differs from "cpu" by one letter
         present = [other for other in present if other not in _NATIVE_RESOURCES]
     return _closest_name(name, present)

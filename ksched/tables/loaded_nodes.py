@@ -47,6 +47,8 @@ class LoadedNodes(NodeView):
         return self.requested(resource).astype(np.float64)
 
     def requested(self, resource: str) -> Int64Array:
+        if self._counts_devices(resource):
+            return self.devices.count - self.devices.wholly_free
         self.allocatable(resource)  # this notes a name that no node has
         return self.total_request(resource)
 

@@ -18,6 +18,7 @@ import numpy.typing as npt
 from ksched.errors import PluginError
 from ksched.objects import CPU, MEMORY, Node, Taint
 from ksched.objects.core.tolerations import tolerates
+from ksched.objects.gpu import means_whole_gpus
 from ksched.objects.host_ports import HostPort
 from ksched.objects.node_labels import NODE_LABELS
 from ksched.objects.node_power import annotated_pue, annotated_watts
@@ -341,10 +342,18 @@ class NodeView:
 
     def allocatable(self, resource: str) -> Int64Array:
         """Return status.allocatable, int64[n]: cpu in millicores, memory and storage in bytes, else units; 0 where
-        absent."""
+        absent.
+
+        Here and in all other accessors, "gpu" and "nvidia.com/gpu" count whole GPUs, also those of a job table. A
+        device of which a pod holds a share counts as requested.
+        """
         self.reads |= NODE | RESOURCES
         row = self._table.resources.get(resource)
-        return self._unknown(resource) if row is None else self._table.allocatable[row][self._select]
+        if row is not None:
+            return self._table.allocatable[row][self._select]
+        if self._counts_devices(resource):
+            return self.devices.count
+        return self._unknown(resource)
 
     cpu_capacity = NodeField(
         np.int64,
@@ -466,7 +475,7 @@ class NodeView:
         self.reads |= NODE | SPECIFIC
         row = self._table.resources.get(resource)
         if row is None:
-            return np.zeros(self.n, dtype=np.bool_)
+            return (self.devices.count > 0) if self._counts_devices(resource) else np.zeros(self.n, dtype=np.bool_)
         declared = self._table.allocatable[row, self._select] > 0
         for position in np.flatnonzero(~declared).tolist():
             declared[position] = resource in self._table.nodes[int(self.rows[position])].status.allocatable
@@ -489,7 +498,11 @@ class NodeView:
         """Return the sum of the requests of the pods on the node, int64[n]; "pods" is their number."""
         self.reads |= USAGE | RESOURCES
         row = self._table.resources.get(resource)
-        return self._unknown(resource) if row is None else self._table.requested[row][self._select]
+        if row is not None:
+            return self._table.requested[row][self._select]
+        if self._counts_devices(resource):
+            return self.devices.count - self.devices.wholly_free
+        return self._unknown(resource)
 
     def limits(self, resource: str) -> Int64Array:
         """Return the sum of the limits of the pods on the node, int64[n]."""
@@ -514,7 +527,7 @@ class NodeView:
         table, select = self._table, self._select
         row = table.resources.get(resource)
         if row is None:
-            return self._unknown(resource)
+            return self.allocatable(resource) - self.requested(resource)
         free: Int64Array = table.allocatable[row][select] - table.requested[row][select]
         return free
 
@@ -546,6 +559,18 @@ class NodeView:
 
     def free_of(self, resources: tuple[str, ...]) -> Int64Array:
         """Return :meth:`free` of each of ``resources``, int64[k, n]."""
+        if self._table.resource_rows(resources) is None:
+            return np.array([self.free(resource) for resource in resources])
+        return self.room_for(resources)
+
+    def room_for(self, resources: tuple[str, ...], *, empty: bool = False) -> Int64Array:
+        """Return the amounts that the keys of ``pod.requests`` must fit, now or on ``empty`` nodes, int64[k, n].
+
+        Unlike :meth:`free_of`, it takes each name literally, as the kubelet does: a node that offers its GPUs in
+        thousandths has no room for a pod that requests ``nvidia.com/gpu``.
+        """
+        if empty:
+            return self._literally(resources, self.allocatable_of)
         self.reads |= NODE | USAGE | RESOURCES
         table, select = self._table, self._select
         adjacent = table.neighbours(resources)
@@ -556,9 +581,17 @@ class NodeView:
             return allocatable.take(select, 1) - requested.take(select, 1)
         rows = table.resource_rows(resources)
         if rows is None:
-            return np.array([self.free(resource) for resource in resources])
+            return self._literally(resources, self.free_of)
         free: Int64Array = (self._selected(table.allocatable) - self._selected(table.requested))[rows]
         return free
+
+    def _literally(self, resources: tuple[str, ...], read: Callable[[tuple[str, ...]], Int64Array]) -> Int64Array:
+        """Read some resources, with zeros for those that no node has under that very name."""
+        amounts = read(resources)
+        if self._table.resource_rows(resources) is not None:
+            return amounts
+        is_known = np.array([resource in self._table.resources for resource in resources])
+        return amounts * is_known[:, None]
 
     def nonzero_requested_of(self, resources: tuple[str, ...]) -> Int64Array:
         """Return :meth:`nonzero_requested` of cpu and memory, :meth:`requested` of others, int64[k, n]."""
@@ -637,6 +670,12 @@ class NodeView:
         if isinstance(self._select, slice):
             return amounts[:, self._select]
         return amounts.take(self._select, 1)  # much faster than an index in the second place
+
+    def _counts_devices(self, resource: str) -> bool:
+        if not means_whole_gpus(resource, self._table.resources):
+            return False
+        note("resource", resource)  # the cluster may have no GPUs
+        return True
 
     def _unknown(self, resource: str) -> Int64Array:
         note("resource", resource)

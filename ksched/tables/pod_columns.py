@@ -95,9 +95,7 @@ class PodColumns:
 
     def request(self, resource: str) -> Int64Array:
         """Return effective requests, int64[n]: millicores of cpu, bytes of memory or storage, else units; default 0."""
-        asked = self.column(
-            f"request {resource}", lambda pod: pod.info.requests.get(resource, 0), np.int64, is_fixed=True
-        )
+        asked = self.column(f"request {resource}", lambda pod: pod.info.request(resource), np.int64, is_fixed=True)
         if not asked.any():
             note("resource", resource)
         return asked

@@ -24,7 +24,7 @@ from ksched.objects import (
     pod_requests,
 )
 from ksched.objects.core.volumes import Volume
-from ksched.objects.gpu import device_indices
+from ksched.objects.gpu import device_indices, means_whole_gpus
 from ksched.objects.host_ports import HostPort, host_ports
 from ksched.objects.job_identity import completion_index, gang_name, job_name
 from ksched.objects.machinery.base import IdentityCache
@@ -97,6 +97,16 @@ class SpecInfo:
     """Whether ``gpu`` comes from ResourceClaims, and so not from the spec alone."""
     template: SpecInfo | None = None
     """What it shares with the specs that differ from it only in their amounts, if there are any."""
+
+    def whole_gpus(self, resource: str) -> int:
+        """Return the number of its devices if that is what a plugin means by ``resource``, and otherwise 0."""
+        if self.gpu is None or not means_whole_gpus(resource, self.requests):
+            return 0
+        return self.gpu.count
+
+    def request(self, resource: str) -> int:
+        """Return the request that a plugin reads as ``resource``."""
+        return self.requests.get(resource) or self.whole_gpus(resource)
 
 
 class LazySpecInfo(SpecInfo):
@@ -443,7 +453,10 @@ class PodView:
 
     @property
     def requests(self) -> Mapping[str, int]:
-        """Effective request per resource: cpu in millicores, memory and storage in bytes, the rest in units."""
+        """Effective request per resource: cpu in millicores, memory and storage in bytes, the rest in units.
+
+        The keys are those of the pod's spec. For GPUs under any name, use :meth:`request`.
+        """
         return self.info.requests
 
     @property
@@ -507,11 +520,15 @@ class PodView:
         return device_indices(self.pod)
 
     def request(self, resource: str) -> int:
-        """Return the effective request of one resource, 0 where absent."""
+        """Return the effective request of one resource, 0 where absent.
+
+        "gpu" and "nvidia.com/gpu" count whole GPUs, also those of a job table. A share of a device counts as 1.
+        """
         amount = self.info.requests.get(resource)
         if amount is None:
-            note("resource", resource)
-            return 0
+            amount = self.info.whole_gpus(resource)
+            if not amount:
+                note("resource", resource)
         return amount
 
     @property
@@ -524,6 +541,8 @@ class PodView:
     def limit(self, resource: str) -> int:
         """Return the effective limit of one resource, 0 where absent."""
         amount = self.limits.get(resource)
+        if amount is None:  # the limit of GPUs equals their request
+            amount = self.info.whole_gpus(resource) or None
         if amount is None:
             note("limit", resource)
             return 0

@@ -40,7 +40,8 @@ WATCHED_COLUMNS = 500
 _VIEWS = (
     "ksched.tables",
     "ksched.framework.jobs.table",
-    "ksched.framework.jobs.columns",
+    "ksched.framework.jobs.capacity",
+    "ksched.framework.jobs.graph",
     "ksched.framework.jobs.store",
     "ksched.framework.jobs.completed",
     "ksched.framework.cycle",

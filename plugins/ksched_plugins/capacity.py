@@ -57,7 +57,7 @@ class FreeCapacity:
 
     def __init__(self, pods: Sequence[PodView], nodes: NodeView) -> None:
         self._resources = sorted({PODS, *(name for pod in pods for name, amount in pod.requests.items() if amount)})
-        self.free: Int64Array = np.array([nodes.free(resource) for resource in self._resources], dtype=np.int64)
+        self.free: Int64Array = np.array(nodes.room_for(tuple(self._resources)))
         largest = [max(int(nodes.allocatable(resource).max(initial=0)), 1) for resource in self._resources]
         self._largest: Int64Array = np.array(largest, dtype=np.int64)
         self.devices: Int64Array = np.array(nodes.devices.free)

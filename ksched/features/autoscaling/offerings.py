@@ -112,7 +112,7 @@ class Offerings:
         has_room = np.ones(len(self.groups), dtype=np.bool_)
         for resource, amount in amounts.items():
             if resource not in self._free:
-                self._free[resource] = NodeView(self._machines.table).free_of((resource,))[0]
+                self._free[resource] = NodeView(self._machines.table).room_for((resource,))[0]
             has_room &= self._free[resource] >= amount
         return has_room
 

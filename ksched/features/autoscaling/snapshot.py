@@ -83,7 +83,7 @@ class Trials:
         required = self._required_by(pod)
         if required is None:
             return np.ones(self.table.n, dtype=np.bool_)
-        return np.asarray(np.logical_and.reduce(NodeView(self.table).free_of(required.resources) >= required.amounts))
+        return np.asarray(np.logical_and.reduce(NodeView(self.table).room_for(required.resources) >= required.amounts))
 
     def each_has_resources(self, pods: Iterable[PodView], nodes: BoolArray) -> bool:
         """Test whether each pod by itself would find its resources on one of some nodes."""
@@ -91,7 +91,7 @@ class Trials:
         for required in filter(None, map(self._required_by, pods)):
             amounts[required.resources].append(required.amounts)
         for resources, by_pod in amounts.items():
-            free = NodeView(self.table).free_of(resources)[:, nodes]
+            free = NodeView(self.table).room_for(resources)[:, nodes]
             fits = np.asarray((free >= np.array(by_pod)).all(axis=1))
             if not fits.any(axis=1).all():
                 return False

@@ -98,7 +98,7 @@ class ForecastFeature(Feature[ForecastOptions | None]):
             return 0
         nodes = NodeView(self._cluster.scheduler.cache.table)
         for info in waiting:
-            enough = [nodes.allocatable(resource) >= amount for resource, amount in info.requests.items()]
+            enough = [nodes.room_for((name,), empty=True)[0] >= amount for name, amount in info.requests.items()]
             if np.logical_and.reduce(enough).any():
                 return change
         return 0

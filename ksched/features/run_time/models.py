@@ -127,7 +127,7 @@ class SlowedByNeighbours:
         if options.by == "usage":
             taken = node.usage(options.resource) - pod.usage(options.resource)
         else:
-            taken = node.requested(options.resource) - pod.requests.get(options.resource, 0)
+            taken = node.requested(options.resource) - pod.info.request(options.resource)
         return 1 / (1 + options.slowdown * taken / capacity) if capacity else 1.0
 
 

@@ -82,7 +82,7 @@ def _selected(explainer: Explainer) -> BoolArray:
     selected = explainer.considered & _passing(explainer, _SELECTING)
     nodes = NodeView(explainer.table)
     for resource, wanted in explainer.pod.requests.items():
-        offering = selected & (nodes.allocatable(resource) > 0)
+        offering = selected & (nodes.room_for((resource,), empty=True)[0] > 0)
         if wanted and offering.any():
             selected = offering
     return selected
@@ -110,7 +110,7 @@ def find_nearest(explainer: Explainer) -> tuple[str, ...]:
     nodes = NodeView(explainer.table)
     too_small = np.zeros(len(nodes), dtype=np.bool_)
     for resource, wanted in explainer.pod.requests.items():
-        too_small |= nodes.allocatable(resource) < wanted
+        too_small |= nodes.room_for((resource,), empty=True)[0] < wanted
     for row in np.flatnonzero(explainer.considered).tolist():
         results = ((name, statuses[row]) for name, statuses in asked)
         kind = tuple((n, s.reasons, s.code is Code.UNSCHEDULABLE) for n, s in results if s is not None)
@@ -146,8 +146,9 @@ def find_shortage(explainer: Explainer) -> Shortage | None:
     missing = _short(explainer, rows)
     resource = max(missing, key=lambda name: missing[name])
     view = NodeView(explainer.table, rows)
-    free, largest = view.free(resource), int(view.allocatable(resource).max())
-    if not largest and NodeView(explainer.table).allocatable(resource).any():
+    free = view.room_for((resource,))[0]
+    largest = int(view.room_for((resource,), empty=True).max())
+    if not largest and NodeView(explainer.table).room_for((resource,), empty=True).any():
         return None  # the cause is the rejection by the nodes that offer it
     best = int(free.argmax())
     name = explainer.names[int(rows[best])]
@@ -166,7 +167,7 @@ def _short(explainer: Explainer, rows: IntArray) -> dict[str, float]:
     view, short = NodeView(explainer.table, rows), {}
     for resource in (PODS, *explainer.pod.requests):
         wanted = _wanted(explainer, resource)
-        most = int(view.free(resource).max(initial=-1))
+        most = int(view.room_for((resource,))[0].max(initial=-1))
         if len(rows) and wanted and most < wanted:
             short[resource] = (wanted - most) / wanted
     return short
@@ -182,7 +183,7 @@ def _missing(explainer: Explainer, rows: list[int]) -> FloatArray:
     missing: FloatArray = np.zeros(len(rows), dtype=np.float64)
     for resource, wanted in explainer.pod.requests.items():
         if wanted:
-            missing += np.maximum(wanted - view.free(resource), 0) / wanted
+            missing += np.maximum(wanted - view.room_for((resource,))[0], 0) / wanted
     return missing
 
 

@@ -25,17 +25,18 @@ from ksched.framework.jobs.packing import (
     tightest_nodes,
 )
 from ksched.objects import PODS, Node, PodSpec, find_untolerated
-from ksched.objects.gpu import GPU_RESOURCES
+from ksched.objects.gpu import GPU_MILLI, GPU_RESOURCES, WHOLE_GPU_RESOURCES, means_whole_gpus
 from ksched.objects.wellknown import MAX_PER_NODE_LABEL, ONE_PER_NODE_LABEL
 from ksched.tables import NODE, WHOLE, Memo, NodeTable, NodeView, PodView, SpecInfo
-from ksched.tables.arrays import BoolArray, Int64Array
-from ksched.tables.unknown_names import note_unshown_request
+from ksched.tables.arrays import BoolArray, FloatArray, Int64Array
+from ksched.tables.unknown_names import note, note_unshown_request
 
 if TYPE_CHECKING:
     from ksched.framework.configure.profile import Profile
 
 CLAIMED_GPUS = "claimed GPUs"
 """A pseudo-resource, in thousandths, for GPUs that are claimed instead of requested."""
+GPUS_PER_UNIT = {GPU_MILLI: 1 / WHOLE, CLAIMED_GPUS: 1 / WHOLE} | dict.fromkeys(WHOLE_GPU_RESOURCES, 1.0)
 MANY = 1 << 31
 _CORDON = "node.kubernetes.io/unschedulable"
 _Constraints = tuple[str, Labels]
@@ -249,18 +250,28 @@ class CapacityModel:
             self._constraints.append(constraints)
         return shape
 
+    def gpus_of(self, shapes: Int64Array) -> FloatArray:
+        """Return the GPUs of a pod of each shape, however they are requested."""
+        per_unit = np.array([GPUS_PER_UNIT.get(name, 0.0) for name in self.resources])
+        return np.asarray(self.requests[shapes] @ per_unit)
+
+    def request_of(self, shapes: Int64Array, resource: str) -> Int64Array:
+        """Return the request that a policy reads as ``resource`` for a pod of each shape."""
+        if resource in self.resources:
+            return np.asarray(self.requests[shapes, self.resources.index(resource)])
+        note("resource", resource)
+        if means_whole_gpus(resource, self.resources):
+            return np.ceil(self.gpus_of(shapes)).astype(np.int64)
+        return np.zeros(len(shapes), dtype=np.int64)
+
     def free(self, *, empty: bool = False, rows: list[int] | None = None) -> Int64Array:
         """Return the free amounts now or in an ``empty`` cluster, int64[resources, nodes]."""
         nodes = NodeView(self.table, rows)
         if CLAIMED_GPUS not in self.resources:
-            return np.array(nodes.allocatable_of(self.resources)) if empty else nodes.free_of(self.resources)
-        if empty:
-            amount = nodes.allocatable
-            gpus = nodes.devices.capacity
-        else:
-            amount = nodes.free
-            gpus = nodes.devices.milli_free
-        return np.array([gpus if name == CLAIMED_GPUS else amount(name) for name in self.resources])
+            return np.array(nodes.room_for(self.resources, empty=True)) if empty else nodes.room_for(self.resources)
+        gpus = nodes.devices.capacity if empty else nodes.devices.milli_free
+        requested = tuple(name for name in self.resources if name != CLAIMED_GPUS)
+        return np.insert(nodes.room_for(requested, empty=empty), self.resources.index(CLAIMED_GPUS), gpus, axis=0)
 
     def free_with_devices(self, *, empty: bool = False, rows: list[int] | None = None) -> Int64Array:
         """Return :meth:`free`, followed by a row for each GPU device if pods share GPUs."""

@@ -86,8 +86,4 @@ class CompletedJobs:
 
     def request(self, resource: str) -> Int64Array:
         """Return the request of its first pod. Unlike the other columns, this one is computed for each call."""
-        capacity = self._capacity
-        if resource not in capacity.resources:
-            note("resource", resource)
-            return np.zeros(len(self), dtype=np.int64)
-        return np.asarray(capacity.requests[self._rows["shape"], capacity.resources.index(resource)])
+        return self._capacity.request_of(self._rows["shape"], resource)

@@ -12,7 +12,6 @@ import numpy.typing as npt
 from ksched.objects.wellknown import ESTIMATED_RUN, REQUESTED_RUN
 from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, StrArray, readonly
-from ksched.tables.unknown_names import note
 
 if TYPE_CHECKING:
     from ksched.framework.jobs.capacity import CapacityModel
@@ -195,12 +194,8 @@ class JobGraph:
 
     def request(self, resource: str) -> Int64Array:
         """Return the request of one pod of each job, as ``jobs.request`` does."""
-        capacity = self._store.capacity
         shapes = _copy(self._store.shapes, np.int64)
-        if resource not in capacity.resources:
-            note("resource", resource)
-            return np.zeros(len(shapes), dtype=np.int64)
-        return np.where(shapes >= 0, capacity.requests[shapes, capacity.resources.index(resource)], 0)
+        return np.where(shapes >= 0, self._store.capacity.request_of(shapes, resource), 0)
 
     def column(self, name: str, jobs: npt.ArrayLike | None = None) -> AnyArray:
         """Return ``pod.column(name)`` of some jobs, or all: float64 with NaN where empty, or strings."""

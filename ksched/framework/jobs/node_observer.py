@@ -8,8 +8,9 @@ import numpy as np
 
 from ksched.errors import InputError
 from ksched.framework.extra_observations import LONGEST_S, Extra
+from ksched.framework.jobs.capacity import GPUS_PER_UNIT
 from ksched.framework.jobs.plan import JobPlan
-from ksched.framework.jobs.table import GPUS_PER_UNIT, JobTable
+from ksched.framework.jobs.table import JobTable
 from ksched.framework.observation import Float32Array
 from ksched.objects import CPU, MEMORY
 from ksched.tables import NodeView

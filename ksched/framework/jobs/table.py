@@ -12,18 +12,15 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.errors import PluginError
-from ksched.framework.jobs.capacity import CLAIMED_GPUS
 from ksched.framework.jobs.columns import TEXT_COLUMNS
 from ksched.framework.jobs.completed import CompletedJobs
 from ksched.framework.jobs.graph import JobGraph, Successor
 from ksched.framework.jobs.store import Job, JobStore
-from ksched.objects.gpu import GPU_MILLI, WHOLE_GPU_RESOURCES
-from ksched.tables import WHOLE, NodeView, PodView
+from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, IntArray, StrArray
 from ksched.tables.unknown_names import note, note_input
 from ksched.units import SECOND
 
-GPUS_PER_UNIT = {GPU_MILLI: 1 / WHOLE, CLAIMED_GPUS: 1 / WHOLE} | dict.fromkeys(WHOLE_GPU_RESOURCES, 1.0)
 _DERIVED = frozenset({*TEXT_COLUMNS, "ran_s", "service", "done_s"})
 
 
@@ -166,9 +163,7 @@ class JobTable:
     @_Column
     def gpus(self) -> FloatArray:
         """The GPUs of one pod, however they are requested."""
-        capacity = self._store.capacity
-        per_unit = np.array([GPUS_PER_UNIT.get(name, 0.0) for name in capacity.resources])
-        return np.asarray(capacity.requests[self.shape] @ per_unit)
+        return self._store.capacity.gpus_of(self.shape)
 
     @_Column
     def changed(self) -> IntArray:
@@ -191,11 +186,7 @@ class JobTable:
 
     def request(self, resource: str) -> Int64Array:
         """Return the request of one pod (the mean, if they differ): cpu in millicores, memory in bytes, else units."""
-        capacity = self._store.capacity
-        if resource not in capacity.resources:
-            note("resource", resource)
-            return np.zeros(len(self), dtype=np.int64)
-        return np.asarray(capacity.requests[self.shape, capacity.resources.index(resource)])
+        return self._store.capacity.request_of(self.shape, resource)
 
     def column(self, name: str) -> AnyArray:
         """Return ``pod.column(name)`` of each job's first pod: float64 with NaN where empty, or strings."""

@@ -220,9 +220,9 @@ def admits(table: NodeTable, row: int, pod: PodView) -> bool:
     if pod.host_ports and view.port_conflicts(pod.host_ports)[0]:
         return False
     needs = [(PODS, 1), *((resource, amount) for resource, amount in pod.requests.items() if amount)]
-    return all(view.free(resource)[0] >= amount for resource, amount in needs if not _devices_serve(resource, view))
+    return all(view.room_for((name,)).item() >= amount for name, amount in needs if not _devices_serve(name, view))
 
 
 def _devices_serve(resource: str, node: NodeView) -> bool:
     """Return whether the node provides the resource through devices; their number is checked later."""
-    return node.served(resource) and not node.allocatable(resource)[0]
+    return node.served(resource) and not node.room_for((resource,), empty=True).item()

@@ -234,7 +234,7 @@ def fitting(table: NodeTable, pod: PodView) -> BoolArray:
     nodes = NodeView(table)
     passes = nodes.free("pods") > 0
     for resource, amount in pod.requests.items():
-        passes &= (nodes.free(resource) >= amount) | (amount == 0)
+        passes &= (nodes.room_for((resource,))[0] >= amount) | (amount == 0)
     return passes
 
 

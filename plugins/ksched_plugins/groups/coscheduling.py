@@ -331,5 +331,5 @@ def _resource_gap(group: CoschedulingGroup, nodes: NodeView) -> str:
     if not group.spec.min_resources:
         return ""
     wanted = amounts(group.spec.min_resources) | {PODS: group.spec.min_member or 1}
-    short = [resource for resource, amount in wanted.items() if nodes.free(resource).sum() < amount]
+    short = [resource for resource, amount in wanted.items() if nodes.room_for((resource,)).sum() < amount]
     return f"too little free {', '.join(short)} for minResources of PodGroup {group.name}" if short else ""

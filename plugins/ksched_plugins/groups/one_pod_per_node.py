@@ -83,7 +83,7 @@ class OnePodPerNode:
         for info, _ in larger:
             fits = (cluster.pods_matching(siblings) == 0) & selected_by(info.spec, cluster)
             for resource, amount in info.requests.items():
-                fits &= cluster.free(resource) >= amount
+                fits &= cluster.room_for((resource,))[0] >= amount
             if fits.sum() <= sum(count for other, count in larger if _covers(other, info)):
                 needed |= fits
         return {TAKEN: nodes.pods_matching(siblings) >= node_limit(pod), NEEDED: nodes.of_rows(needed)}

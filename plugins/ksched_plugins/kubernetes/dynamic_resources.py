@@ -208,7 +208,7 @@ class DynamicResources:
         unfit = np.zeros(len(nodes), dtype=np.bool_)
         lacking: list[tuple[str, BoolArray]] = []
         for resource in state.extended:
-            lacks = nodes.allocatable(resource) == 0
+            lacks = nodes.room_for((resource,), empty=True)[0] == 0
             lacking.append((resource, lacks))
             if resource not in state.classes:
                 unfit |= ~nodes.declares(resource)

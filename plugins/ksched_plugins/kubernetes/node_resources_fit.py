@@ -151,12 +151,12 @@ class NodeResourcesFit:
         needs: Needs | None = cycle.state.get(("Filter", self.name))
         if needs is None:
             needs = cycle.state["Filter", self.name] = self._needs(pod)
-        short = nodes.free_of(needs.resources) < needs.amounts
+        short = nodes.room_for(needs.resources) < needs.amounts
         for place in needs.extended:
             if nodes.served(needs.resources[place]):  # DynamicResources looks for devices where the node has none
-                short[place] &= nodes.allocatable(needs.resources[place]) > 0
+                short[place] &= nodes.room_for(needs.resources, empty=True)[place] > 0
         if self._tells_too_small and np.count_nonzero(short):
-            too_small = nodes.allocatable_of(needs.resources) < needs.amounts
+            too_small = nodes.room_for(needs.resources, empty=True) < needs.amounts
             too_small[0] = False  # a pod slot: one is always to be had
             if np.count_nonzero(too_small):
                 unresolvable = tuple((reason, False) for reason in needs.reasons)
@@ -175,7 +175,7 @@ class NodeResourcesFit:
     def remedy(self, cycle: Cycle, pod: PodView, node: NodeView) -> list[str]:
         """Report the shortfall and current use of each insufficient resource."""
         needs = [(PODS, 1), *((resource, wanted) for resource, wanted, _ in self._checked(pod))]
-        short = [(resource, wanted) for resource, wanted in needs if node.free(resource)[0] < wanted]
+        short = [(resource, wanted) for resource, wanted in needs if node.room_for((resource,)).item() < wanted]
         return [_shortage(resource, wanted, node) + _parts(resource, wanted, pod) for resource, wanted in short]
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
@@ -232,7 +232,8 @@ class NodeResourcesFit:
 
 
 def _shortage(resource: str, wanted: int, node: NodeView) -> str:
-    allocatable, requested = int(node.allocatable(resource)[0]), int(node.requested(resource)[0])
+    allocatable = node.room_for((resource,), empty=True).item()
+    requested = allocatable - node.room_for((resource,)).item()
     missing, of_all = shown(resource, wanted - allocatable + requested), shown(resource, allocatable)
     wants = f"{resource}: {missing} more; the pod wants {shown(resource, wanted)}"
     if not allocatable and resource != PODS:

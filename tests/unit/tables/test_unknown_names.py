@@ -26,8 +26,8 @@ class Policy:
     [
         ("memroy", '"memory"?'),
         ("Memory", '"memory"?'),
-        ("nvidia.com/gpu", '"alibabacloud.com/gpu-milli", which counts thousandths of a GPU?'),
-        ("gpu", '"alibabacloud.com/gpu-milli", which counts thousandths of a GPU?'),
+        ("amd.com/gpu", '"gpu", which counts whole GPUs under any name?'),
+        ("gpus", '"gpu", which counts whole GPUs under any name?'),
     ],
 )
 def test_a_resource_no_node_has_reads_as_zero_and_names_the_one_that_was_meant(typed, meant):
@@ -113,9 +113,10 @@ def test_limits_add_up_as_requests_do_and_overhead_needs_a_limit():
         ("CPU", "pods", "cpu"),
         ("fpga", "example.com/fpga", "example.com/fpga"),
         ("example.com/fgpa", "example.com/fpga", "example.com/fpga"),
-        ("nvidia.com/gpu", GPU_MILLI, GPU_MILLI),
-        ("nvidia.com/gpus", GPU_MILLI, GPU_MILLI),
-        (GPU_MILLI, "nvidia.com/gpu", "nvidia.com/gpu"),
+        ("nvidia.com/gpu", GPU_MILLI, None),
+        ("nvidia.com/gpus", GPU_MILLI, "gpu"),
+        ("GPUs", "amd.com/gpu", "gpu"),
+        (GPU_MILLI, "nvidia.com/gpu", "gpu"),
         ("disk", "pods", None),
         ("gpu", "pods", None),
         ("nvidia.com/gpu", "pods", None),

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+import math
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol, TypeVar
 
 from ksched.cluster.kubelet.runtime.cri import RuntimeContainer
@@ -11,7 +12,7 @@ from ksched.framework.configure.model_kinds import RUN_TIME_MODEL
 from ksched.framework.diagnostics.plugin_values import PluginValues, Scalar
 from ksched.objects.core.node import Node
 from ksched.objects.core.pod import Pod
-from ksched.objects.gpu import node_devices
+from ksched.objects.gpu import MILLI_PER_GPU, means_whole_gpus, node_devices
 from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.resources import CPU, MEMORY, allocatable_amounts, amount
 from ksched.sim.kernel import SECOND
@@ -60,7 +61,7 @@ class RunningPod(PodView):
 
     def _demand(self, resource: str) -> int:
         if resource not in (CPU, MEMORY):
-            return self.info.requests.get(resource, 0)
+            return self.info.request(resource)
         return sum(used(container, resource) for container in self.containers)
 
 
@@ -118,24 +119,36 @@ class Machine:
 
     def allocatable(self, resource: str) -> int:
         """Return the allocatable amount: millicores for cpu, bytes for memory, else units; 0 if absent."""
+        amounts = self._allocatable()
+        if means_whole_gpus(resource, amounts):
+            return node_devices(self.node).count
+        return amounts.get(resource, 0)
+
+    def _allocatable(self) -> Mapping[str, int]:
         amounts = _AMOUNTS.get(self.node)
         if amounts is None:
             amounts = _AMOUNTS.put(self.node, dict(allocatable_amounts(self.node.status)))
-        return amounts.get(resource, 0)
+        return amounts
 
     def usage(self, resource: str) -> int:
         """Sum :meth:`RunningPod.usage` over the node's pods."""
         return self._total("usage", resource)
 
     def requested(self, resource: str) -> int:
-        """Sum the requests of the node's pods."""
+        """Sum the requests of the node's pods. Shares of GPUs are summed, and then rounded up to whole ones."""
         return self._total("requests", resource)
 
     def _total(self, what: str, resource: str) -> int:
         total = self._totals.get((what, resource))
-        if total is None:
-            each = [pod.usage(resource) if what == "usage" else pod.info.requests.get(resource, 0) for pod in self.pods]
-            total = self._totals[what, resource] = sum(each)
+        if total is not None:
+            return total
+        if means_whole_gpus(resource, self._allocatable()):
+            total = math.ceil(sum(pod.gpu.total_milli for pod in self.pods if pod.gpu) / MILLI_PER_GPU)
+        elif what == "usage":
+            total = sum(pod.usage(resource) for pod in self.pods)
+        else:
+            total = sum(pod.info.requests.get(resource, 0) for pod in self.pods)
+        self._totals[what, resource] = total
         return total
 
 

@@ -88,7 +88,7 @@ class FreeCapacity:
             demand = demands[0]
         else:
             demand = Demand(self._snapshot, [pod for part in demands for pod in part.pods])
-        free = self._nodes.free_of(demand.resources)
+        free = self._nodes.room_for(demand.resources)
         np.maximum(free, 0, out=free)  # an overcommitted node takes nothing from others
 
         places = self._places(demand, free) & self._except(frozenset(leaving))

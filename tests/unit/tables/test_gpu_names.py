@@ -1,0 +1,111 @@
+"""Plugins read whole GPUs as ``gpu`` or ``nvidia.com/gpu``, under whichever name the input has them."""
+
+import numpy as np
+import pandas as pd
+import pytest
+
+import ksched
+from ksched.objects.gpu import GPU_MILLI
+from ksched.tables import NodeView, PodView
+from ksched.tables.known_names import KnownNames
+from ksched.tables.loaded_nodes import ExpectedNodes
+from ksched.testing import make_node, make_pod, make_table
+from tests.unit.live.harness import in_loop, live
+
+NVIDIA = "nvidia.com/gpu"
+AMD = "amd.com/gpu"
+NAMES = ("gpu", NVIDIA)
+JOBS = pd.DataFrame({"submit": [0, 10, 20], "run": 900, "cpu": 1, "gpu": [1, 1, 4]})
+NODES = pd.DataFrame({"name": ["a", "b"], "cpu": 32, "gpu": 4})
+
+
+def gpu_node(name, resource, count):
+    return make_node(name, resources={resource: count * (1000 if resource == GPU_MILLI else 1)})
+
+
+def gpu_pod(name, resource, count):
+    amounts = {resource: int(count * (1000 if resource == GPU_MILLI else 1))}
+    return make_pod(name, requests=amounts, limits=amounts)
+
+
+@pytest.mark.parametrize(
+    ("written", "read"), [(GPU_MILLI, "gpu"), (GPU_MILLI, NVIDIA), (NVIDIA, "gpu"), (NVIDIA, NVIDIA), (AMD, "gpu")]
+)
+def test_accessors_count_devices(written, read):
+    table = make_table([gpu_node("a", written, 8), make_node("b")], [(gpu_pod("old", written, 3), "a")])
+    nodes = NodeView(table)
+    pod = PodView(gpu_pod("new", written, 2))
+    assert (pod.request(read), pod.limit(read)) == (2, 2)
+    assert nodes.allocatable(read).tolist() == nodes.allocatable_of(("cpu", read))[1].tolist() == [8, 0]
+    assert nodes.requested(read).tolist() == nodes.requested_of(("cpu", read))[1].tolist() == [3, 0]
+    assert nodes.free(read).tolist() == nodes.free_of(("cpu", read))[1].tolist() == [5, 0]
+    assert nodes.limits(read).tolist() == [3, 0]
+    assert nodes.declares(read).tolist() == [True, False]
+    assert ExpectedNodes(nodes, pod).free(read)[0] == 3
+    assert KnownNames(table).has("resource", read)
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_a_share_takes_a_whole_device(name):
+    share = gpu_pod("share", GPU_MILLI, 0.25)
+    nodes = NodeView(make_table([gpu_node("a", GPU_MILLI, 2)], [(share, "a")]))
+    assert (PodView(share).request(name), nodes.requested(name)[0], nodes.free(name)[0]) == (1, 1, 1)
+
+
+def test_the_name_of_a_vendor_leaves_out_other_vendors():
+    table = make_table([gpu_node("a", AMD, 2)])
+    assert NodeView(table).free(NVIDIA).tolist() == [0]
+    assert PodView(gpu_pod("p", AMD, 1)).request(NVIDIA) == 0
+    assert not KnownNames(table).has("resource", NVIDIA)
+
+
+def packing(resource):
+    class Packing:
+        name = "Packing"
+
+        def score(self, cycle, pod, nodes):
+            return 25 * (4 - nodes.free(resource) + pod.request(resource)).clip(max=4)
+
+    return Packing
+
+
+def evaluate(policy, **keys):
+    return ksched.evaluate({"mine": policy}, JOBS, nodes=NODES, defaults="fixed", jobs=1, progress=False, **keys)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "gpus"), [("gpu", "resource"), (NVIDIA, "resource"), ("gpu", "claims")])
+def test_a_score_packs_the_gpus_of_a_table(name, gpus):
+    result = evaluate(packing(name), replay={"gpus": gpus})
+    first, second, large = result.table("pods").sort_values("t_create_us")["node"]
+    assert first == second != large
+    assert result.table("jobs")["wait_s"].max() < 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", NAMES)
+def test_a_job_policy_counts_devices(name):
+    class OnlyLarge:
+        name = "OnlyLarge"
+        resource = ""
+
+        def plan_jobs(self, plan, jobs, nodes):
+            is_large = jobs.request(self.resource) == 4
+            plan.reject(~is_large)
+            plan.fill(np.flatnonzero(is_large))
+
+    OnlyLarge.resource = name
+    pods = evaluate(OnlyLarge).table("pods")
+    assert pods.loc[pods["node"].notna(), "gpu_count"].tolist() == [4]
+
+
+@pytest.mark.slow
+@in_loop
+async def test_a_request_fits_only_a_node_with_that_very_resource():
+    async with live(0) as cluster:
+        await cluster.create(gpu_node("thousandths", GPU_MILLI, 4))
+        await cluster.schedule()
+        await cluster.create(gpu_pod("whole", NVIDIA, 1))
+        reason, message = await cluster.reason("whole")
+    assert reason == "Unschedulable"
+    assert f"Insufficient {NVIDIA}" in message
