@@ -14,6 +14,7 @@ from ksched.framework.diagnostics.plugin_values import Scalar
 from ksched.framework.listers import Listers
 from ksched.framework.queue_view import OtherPodsView, QueuedPods, RunningPods
 from ksched.objects import KubeObject, PodSpec
+from ksched.objects.wellknown import WATTS_COLUMN
 from ksched.tables import NodeTable, NodeView, PodView, own_columns, unknown_names
 from ksched.tables.arrays import AnyArray
 from ksched.tables.unknown_names import note_optional, note_present
@@ -451,6 +452,13 @@ class NodeLocalPod(PodView):
         if isinstance(self._labels, NotedLabels):
             self._labels.read.note_column(name)
         return cell
+
+    @property
+    def watts(self) -> float:
+        """The power that it draws, which belongs to the signature from then on."""
+        if own_columns.has_job_watts() and isinstance(self._labels, NotedLabels):
+            self._labels.read.note_column(WATTS_COLUMN)
+        return self._source.watts
 
     def _texts(self) -> Mapping[str, str]:
         return self._source.plain_annotations

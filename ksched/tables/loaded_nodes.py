@@ -21,8 +21,8 @@ _DIRECTIONS = {"best_fit": 1, "first_fit": 0, "worst_fit": -1}
 class LoadedNodes(NodeView):
     """Takes the nodes' own facts from a table, and their load from a subclass.
 
-    A subclass overrides ``in_use``, ``pods_matching``, ``signal`` and the next two methods. An accessor that would
-    still read the table's load shows in ``reads``.
+    A subclass overrides ``in_use``, ``job_watts``, ``pods_matching``, ``signal`` and the next two methods. An accessor
+    that would still read the table's load shows in ``reads``.
     """
 
     def total_request(self, resource: str) -> Int64Array:
@@ -105,6 +105,12 @@ class ExpectedNodes(LoadedNodes):
     def in_use(self) -> BoolArray:
         # A node-local score may not read a pod's owner. A DaemonSet's pod thus counts too, but has no choice of node.
         return self._nodes.in_use | (self._pod is not None)
+
+    @property
+    def job_watts(self) -> FloatArray:
+        if self._pod is None:
+            return self._nodes.job_watts
+        return np.asarray(self._nodes.job_watts + np.nan_to_num(self._pod.watts))
 
     def pods_matching(self, selector: PodSelector | Mapping[str, str]) -> Int32Array:
         pod = self._pod

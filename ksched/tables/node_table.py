@@ -74,6 +74,9 @@ _INITIAL_CAPACITY = 16
 _new_tuple = tuple.__new__
 """Builds a named tuple without a call of Python code."""
 
+MILLIWATTS = 1000
+"""In a watt. The power of pods is summed in integers, so that the sum does not depend on their order."""
+
 
 class PlacedPod(NamedTuple):
     """A pod on a node, with the GPU devices it holds there."""
@@ -610,6 +613,15 @@ class NodeTable:
     def limit_total(self, row: int, resource: str) -> int:
         """Return the sum of the limits of one row's pods."""
         return sum(placed.pod.limit(resource) for placed in self.pods_on(self.node_names[row]))
+
+    def milliwatt_totals(self) -> Int64Array:
+        """Return :meth:`milliwatts` of each row, int64[n]."""
+        return self._of_pods("milliwatts", self.milliwatts)
+
+    def milliwatts(self, row: int) -> int:
+        """Return the sum of the own power of one row's pods."""
+        watts = [placed.pod.watts for placed in self.pods_on(self.node_names[row])]
+        return round(float(np.nansum(watts)) * MILLIWATTS)
 
     def rows_in_use(self) -> BoolArray:
         """Return :meth:`is_in_use` of each row, bool[n]."""

@@ -35,6 +35,7 @@ from ksched.tables.node_table import (
     DEVICE_STATE,
     ELSEWHERE,
     IMAGES,
+    MILLIWATTS,
     NODE,
     RESOURCES,
     SPECIFIC,
@@ -398,11 +399,21 @@ class NodeView:
         "unknown.",
     )
 
+    @property
+    def job_watts(self) -> FloatArray:
+        """The sum of ``pod.watts`` over the node's pods that have their own power, float64[n]."""
+        self.reads |= USAGE | COUNTED | SPECIFIC
+        table = self._table
+        if table.pods_version is None:  # a dry run, as in limits
+            return np.array([table.milliwatts(row) for row in self._numbers()]) / MILLIWATTS
+        return table.milliwatt_totals()[self._select] / MILLIWATTS
+
     def added_watts(self, pod: PodView) -> FloatArray:
         """Return the power that a pod would add to each node, with its PUE, float64[n].
 
         That is the experiment's power model with the pod, minus the same without it. Pods are expected to use their
-        requests, and a share of a GPU to go where GpuShare's ``deviceSelection`` puts it.
+        requests, and a share of a GPU to go where GpuShare's ``deviceSelection`` puts it. Under the built-in curves, a
+        pod that has its own ``watts`` adds those.
         """
         from ksched.tables.power import shown_power  # its views derive from this one
 

@@ -21,9 +21,10 @@ from ksched.objects.own_cells import Cell as Cell
 from ksched.objects.own_cells import column_text as column_text
 from ksched.objects.own_cells import node_cell, object_cell
 from ksched.objects.own_cells import node_column_names as node_column_names
+from ksched.objects.wellknown import WATTS_COLUMN
 from ksched.tables.arrays import AnyArray
 from ksched.tables.shown import Shown
-from ksched.tables.unknown_names import is_reading_for_the_model, note_column, note_optional
+from ksched.tables.unknown_names import is_reading_for_the_model, note_column, note_input, note_optional
 
 if TYPE_CHECKING:
     from ksched.tables.pod_view import PodView
@@ -44,6 +45,8 @@ class OwnColumns:
         self.outcomes: dict[str, PluginError] = {}
         """Likewise for the columns that only a model may read."""
         self.origin_s = 0.0
+        self.has_watts = False
+        """Whether the job table has the power of its jobs."""
 
     def of_pod(self, pod: PodView, name: str) -> Cell:
         """Return a pod's cell; NaN if it has none."""
@@ -94,6 +97,21 @@ def pod_cell(pod: PodView, name: str) -> Cell:
     _note_read(name)
     _shown.value.read_of_jobs.add(name)
     return _shown.value.of_pod(pod, name)
+
+
+def has_job_watts() -> bool:
+    """Return whether the job table of the present run has the power of its jobs."""
+    return _shown.value.has_watts
+
+
+def pod_watts(pod: PodView) -> float:
+    """Return the power that the job table gives a pod; NaN if it has none."""
+    columns = _shown.value
+    if not columns.has_watts:
+        return math.nan
+    note_input("job watts")
+    columns.read_of_jobs.add(WATTS_COLUMN)
+    return float(columns.of_pod(pod, WATTS_COLUMN))
 
 
 def job_dtype(name: str) -> npt.DTypeLike:

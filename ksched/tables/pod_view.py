@@ -59,7 +59,7 @@ from ksched.tables import unknown_names
 from ksched.tables.arrays import FloatArray
 from ksched.tables.known_names import preferred_labels
 from ksched.tables.memo import Memo
-from ksched.tables.own_columns import pod_cell
+from ksched.tables.own_columns import pod_cell, pod_watts
 from ksched.tables.unknown_names import note, note_input, note_optional, note_present, note_run_time, watched
 from ksched.tables.usage_history import Unknown, UsageSamples, history_of, query
 from ksched.tables.volumes import VolumeUse, relevant_volumes, volume_uses
@@ -265,6 +265,11 @@ class PodView:
             PluginError: There is no such column, or a policy asks for one that only the job's run shows.
         """
         return pod_cell(self, name)
+
+    @property
+    def watts(self) -> float:
+        """The power that it draws, from the job table's column ``power``; NaN where unknown, as in a real cluster."""
+        return pod_watts(self)
 
     def origin(self, key: str, column: str | None = None) -> str | None:
         """Return the full text of the label that holds a trace's ``column``."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import Any
 
 import numpy as np
@@ -20,8 +21,8 @@ from ksched.tables.unknown_names import note_input
 
 MODEL_KEY = "energy.model"
 _READABLE = (
-    "of a node's load, a power model reads requested, free, usage, in_use, pods_matching, devices.free and its sums, "
-    "and signal"
+    "of a node's load, a power model reads requested, free, usage, in_use, job_watts, pods_matching, "
+    "devices.free and its sums, and signal"
 )
 
 
@@ -57,8 +58,12 @@ class PowerModel:
         """Implement :meth:`ksched.tables.NodeView.added_watts`."""
         with_pod = ExpectedNodes(nodes, pod, self.selection)
         without_pod = ExpectedNodes(nodes)
-        after = self.watts(with_pod)
         before = self.watts(without_pod)
+        if self._own is None and not math.isnan(pod.watts):
+            note_input("watts")
+            after = before + pod.watts
+        else:
+            after = self.watts(with_pod)
         nodes.reads |= with_pod.reads | without_pod.reads
         if self._own is not None:
             note_input("watts")

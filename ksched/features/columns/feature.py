@@ -16,6 +16,7 @@ from ksched.cluster.cluster import Cluster
 from ksched.common.import_options import undeclared_time
 from ksched.errors import PluginError
 from ksched.objects import Pod
+from ksched.objects.wellknown import WATTS_COLUMN
 from ksched.runs.feature import RecordingFeature, Setup
 from ksched.runs.input_names import dropped_columns, pod_keys
 from ksched.runs.pod_rows import PodRowIndex
@@ -68,6 +69,7 @@ class TraceColumns(OwnColumns):
         self._arrays: dict[str, AnyArray] = {}
         self.pods = PodRowIndex()
         self.origin_s = origin_s(self._trace)
+        self.has_watts = WATTS_COLUMN in self.of_jobs
         self.refusals = {header: undeclared_time(header) for header in undeclared_times(self._trace)}
         self.outcomes = {header: self._hidden(header) for header in columns_of(self._trace.pods, "outcome")}
 

@@ -27,7 +27,7 @@ from ksched.runs.recording.recorder import Recorder
 from ksched.tables.loaded_nodes import DeviceSelection
 from ksched.tables.power import MODEL_KEY, PowerModel, showing_power
 from ksched.tables.unknown_names import UnknownNames
-from ksched.traces.analysis.traits import has_power_data, is_packing
+from ksched.traces.analysis.traits import has_job_power, has_power_data, is_packing
 from ksched.traces.signals.coverage import replayed_signals, require_series, require_span
 from ksched.traces.times import first_submission, start_unix_us
 
@@ -35,10 +35,10 @@ from ksched.traces.times import first_submission, start_unix_us
 class _PowerLog:
     """Keeps what a user's power model may read, and the table ``pods`` lacks."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Cluster, *, has_watts: bool) -> None:
         self._kernel = cluster.kernel
         self._nodes: defaultdict[str, NodeHistory] = defaultdict(NodeHistory)
-        self._devices = DeviceLog(cluster.kernel)
+        self._devices = DeviceLog(cluster.kernel, has_watts=has_watts)
         self._usage: dict[str, Stays] = {}
         self._numbers: dict[str, int] = {}
         table = cluster.schedulers[0].cache.table
@@ -98,7 +98,9 @@ class EnergyFeature(RecordingFeature):
     def attach(self, cluster: Cluster) -> None:
         super().attach(cluster)
         self._model = self._power_model()
-        self._log = None if self.setup.energy.model is None else _PowerLog(cluster)
+        self._log = None
+        if self.setup.energy.model is not None:
+            self._log = _PowerLog(cluster, has_watts=has_job_power(self.setup.trace()))
 
     def shown_to_plugins(self) -> AbstractContextManager[None]:
         return showing_power(self._model)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict
 from functools import cached_property
 from heapq import heappop, heappush
@@ -17,7 +18,9 @@ from ksched.sim.kernel import Kernel
 from ksched.tables import WHOLE, PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, Int64Array
 from ksched.tables.column import NodeTableColumn
+from ksched.tables.node_table import MILLIWATTS
 from ksched.tables.pod_counts import PodSelector
+from ksched.tables.unknown_names import ReadingForTheModel
 
 FOREVER_US = 2**55
 _COLUMNS = {CPU: "cpu_milli", MEMORY: "memory_b", EPHEMERAL_STORAGE: "disk_b"}
@@ -30,12 +33,14 @@ class _Holding(NamedTuple):
     since_us: int
     info: SpecInfo
     devices: tuple[int, ...]
+    milliwatts: int
 
 
 class DeviceLog(NodeTableColumn):
-    """Notes what the table ``pods`` lacks: the GPU devices and the extended resources that pods hold."""
+    """Notes what the table ``pods`` lacks: the GPU devices and extended resources that pods hold, and their power."""
 
-    def __init__(self, kernel: Kernel) -> None:
+    def __init__(self, kernel: Kernel, *, has_watts: bool = False) -> None:
+        self._has_watts = has_watts
         self._kernel = kernel
         self._holdings: defaultdict[tuple[str, str], list[_Holding]] = defaultdict(list)
         """By pod and node. Dry runs add to them, and a name may be used again."""
@@ -47,14 +52,17 @@ class DeviceLog(NodeTableColumn):
         return
 
     def tracks(self, info: SpecInfo) -> bool:
-        return info.gpu is not None or not info.requests.keys() <= _COLUMNS.keys()
+        return self._has_watts or info.gpu is not None or not info.requests.keys() <= _COLUMNS.keys()
 
     def hold_pod(self, row: int, node_name: str, pod: PodView, devices: tuple[int, ...], sign: int) -> None:
         if sign < 0:
             return
         holdings = self._holdings[pod.key, node_name]
         if not holdings or holdings[-1].devices != devices or holdings[-1].info is not pod.info:
-            holdings.append(_Holding(self._kernel.now // 1000, pod.info, devices))
+            with ReadingForTheModel():
+                watts = pod.watts
+            milliwatts = 0 if math.isnan(watts) else round(watts * MILLIWATTS)
+            holdings.append(_Holding(self._kernel.now // 1000, pod.info, devices, milliwatts))
 
     def at_binding(self, pod: str, node: str, bound_us: int) -> _Holding | None:
         """Return what a pod got. The scheduler hears of the bindings of others only afterwards."""
@@ -101,6 +109,11 @@ class Placements:
         if resource in _COLUMNS:
             return self._integers(_COLUMNS[resource])
         return np.array([one.info.requests.get(resource, 0) if one else 0 for one in self._holdings], np.int64)
+
+    @cached_property
+    def milliwatts(self) -> Int64Array:
+        """Each pod's own power; 0 if it has none."""
+        return np.array([holding.milliwatts if holding else 0 for holding in self._holdings], np.int64)
 
     @cached_property
     def is_daemon(self) -> BoolArray:

@@ -22,9 +22,11 @@ from ksched.tables import WHOLE, NodeTable
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int32Array, Int64Array, IntArray
 from ksched.tables.devices import NO_DEVICE, ClaimableGpus
 from ksched.tables.loaded_nodes import LoadedNodes
+from ksched.tables.node_table import MILLIWATTS
 from ksched.tables.pod_counts import PodSelector, pod_selector
 from ksched.tables.power import PowerModel
 from ksched.tables.signals import shown_signals
+from ksched.tables.unknown_names import note_input
 
 _BATCH = 64
 """The nodes whose steps are in memory together. A step's key has its node above its time."""
@@ -201,6 +203,11 @@ class _PastNodes(LoadedNodes):
     @property
     def in_use(self) -> BoolArray:
         return self._total(~self._pods.is_daemon[self._batch.rows]) > 0
+
+    @property
+    def job_watts(self) -> FloatArray:
+        note_input("job watts")
+        return self._total(self._pods.milliwatts[self._batch.rows]) / MILLIWATTS
 
     def pods_matching(self, selector: PodSelector | Mapping[str, str]) -> Int32Array:
         return self._total(self._pods.matching(pod_selector(selector), self._batch.rows)).astype(np.int32)

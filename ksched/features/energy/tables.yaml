@@ -1,6 +1,6 @@
 recorded:
   node_power:
-    row: "One row for each node, if any has watts or a PUE, or if there is a signal of carbon or prices."
+    row: "One row for each node, if any node or job has watts, if any node has a PUE, or if there is a signal of carbon or prices."
     columns:
       node: [string, "Name."]
       idle_watts: [number, "Its power when idle; null if unknown.", W]

@@ -5,12 +5,13 @@ from __future__ import annotations
 import numpy as np
 
 from ksched.common.signals import CARBON, PRICE
-from ksched.objects.wellknown import POWER_ANNOTATIONS, REGION_LABEL, ZONE_LABEL
+from ksched.objects.wellknown import POWER_ANNOTATIONS, WATTS_COLUMN
 from ksched.question import TraceTraits
 from ksched.traces.edit.jobs import together
 from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.named.named_workloads import as_published
+from ksched.traces.own_columns import REGION_LABEL, ZONE_LABEL, columns_of
 from ksched.traces.pools import SIZE_TOLERANCE
 from ksched.traces.recorded.recorded_placement import start_nodes
 from ksched.traces.replaying.dependencies import has_dependencies, has_transfers
@@ -56,9 +57,16 @@ def signal_names(trace: Trace) -> tuple[str, ...]:
     return () if signals is None else tuple(signals["name"].unique().to_pylist())
 
 
+def has_job_power(trace: Trace) -> bool:
+    """Return whether some jobs of a trace have their own power."""
+    return WATTS_COLUMN in columns_of(trace.pods, "recognized")
+
+
 def has_power_data(trace: Trace) -> bool:
     """Return whether a trace has what switches the metrics of energy on: watts, a PUE, carbon intensity or prices."""
     if any(valid(trace.nodes, name).any() for name in POWER_ANNOTATIONS):
+        return True
+    if has_job_power(trace):
         return True
     if not {CARBON, PRICE}.isdisjoint(signal_names(trace)):
         return True

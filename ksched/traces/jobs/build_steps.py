@@ -24,6 +24,7 @@ from ksched.traces.jobs.first_rows import job_reading, usage_reading
 from ksched.traces.jobs.gpu_memory import find_gpu_memory, request_gpu_memory
 from ksched.traces.jobs.identities import named_containers, with_containers, with_identities
 from ksched.traces.jobs.image_columns import with_job_images
+from ksched.traces.jobs.job_power import with_power
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
 from ksched.traces.jobs.kept_columns import with_job_columns
 from ksched.traces.jobs.node_list import NodeFit, Proposal, listed_nodes, proposed_nodes, refuse_uncounted_gpus
@@ -271,6 +272,7 @@ def build_tables(
     if options.infers:
         declared = declared_kinds(jobs.rows, options.own_units)
         tables["pods"] = with_job_columns(tables["pods"], jobs, matched.table, options.drop_columns, declared)
+    tables["pods"] = with_power(tables["pods"], jobs)
     kept = tuple(own_columns(tables["pods"]))
     return BuiltTables(with_signal_table(tables, nodes.constants), fit, list(usage_notes), kept)
 

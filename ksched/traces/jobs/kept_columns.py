@@ -26,8 +26,8 @@ from ksched.traces.table_reader.usual_columns import Taken, is_alias
 from ksched.traces.table_reader.vocabulary import IMAGE_MEANINGS, USED
 
 EVERY_COLUMN = "*"
-_ALSO_KEPT = (*IMAGE_MEANINGS, "gpu_memory", "role", "successors")
-"""The meanings whose columns count as own ones, since plugins have no other accessor for them."""
+_ALSO_KEPT = (*IMAGE_MEANINGS, "gpu_memory", "power", "role", "successors")
+"""The meanings whose columns count as own ones, since plugins or metrics have no other accessor for them."""
 _OUTCOMES = ("run", "length", "start", "end", "state", "event", "node", *USED)
 """The meanings whose values only a job's run shows."""
 _OF_NODES = "nodes."

@@ -12,6 +12,7 @@ from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.usual_columns import Taken, column_option
 from ksched.traces.table_reader.vocabulary import UNITS
 
+WATTS_SUFFIX = r"(?i) ?k?w(atts?)?$"
 _WATTS = ("idle_watts", "max_watts")
 
 
@@ -36,14 +37,15 @@ def power_columns(rows: TableRows, taken: dict[str, Taken]) -> dict[str, Array]:
 
 
 def _watts(rows: TableRows, taken: dict[str, Taken]) -> dict[str, Array]:
-    idle, full = (_in_watts(rows, taken[name]) for name in _WATTS)
+    idle, full = (in_watts(rows, taken[name]) for name in _WATTS)
     rows.refuse(idle < 0, taken["idle_watts"].column, "is negative")
     rows.refuse(full < idle, taken["max_watts"].column, "is less than the idle power")
     rows.refuse(np.isnan(full) != np.isnan(idle), taken["max_watts"].column, "goes with an empty cell", "give both")
     return {"idle_watts": idle, "max_watts": full}
 
 
-def _in_watts(rows: TableRows, taken: Taken) -> Array:
+def in_watts(rows: TableRows, taken: Taken) -> Array:
+    """Read a column of power in watts; NaN for an empty cell."""
     column = taken.column
     unit = taken.unit or ("kw" if re.search(r"(?i)kw", column) else "w")
     factors = np.full(len(rows), UNITS["power"][unit])
@@ -51,7 +53,7 @@ def _in_watts(rows: TableRows, taken: Taken) -> Array:
         text = rows.text(column)
         factors[matches(text, r"(?i)\d ?w(atts?)?$")] = 1
         factors[matches(text, r"(?i)\d ?kw$")] = 1000
-        rows = rows.with_columns({column: pc.replace_substring_regex(text, r"(?i) ?k?w(atts?)?$", "")})
+        rows = rows.with_columns({column: pc.replace_substring_regex(text, WATTS_SUFFIX, "")})
     return np.asarray(rows.numbers(column) * factors)
 
 

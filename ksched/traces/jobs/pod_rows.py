@@ -21,6 +21,7 @@ from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.consistency import without_placeholders
+from ksched.traces.jobs.job_power import join_power
 from ksched.traces.jobs.job_rows import NEVER_STARTED, codes
 from ksched.traces.jobs.joined_rows import JoinedRows, identity, times_of, varies
 from ksched.traces.jobs.pod_requests import PodRequests
@@ -155,6 +156,7 @@ class _PodRows:
             spans = spans._replace(pod=np.where(is_unseen, -1, spans.pod))
         joined = JoinedRows(self._table, self._taken, spans.pod, order)
         requests.put_sums(self._table, joined, spans.begin, spans.end, self._ignored)
+        join_power(rows, self._taken, joined, self._series)
         if sampled:
             self._put_sampled_times(joined, sampled, spans, is_live)
         else:

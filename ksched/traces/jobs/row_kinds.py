@@ -19,6 +19,7 @@ from ksched.errors import InputError
 from ksched.traces.jobs.advice import offer_submission
 from ksched.traces.jobs.event_rows import join_events
 from ksched.traces.jobs.identities import note_identities
+from ksched.traces.jobs.job_power import find_power
 from ksched.traces.jobs.job_rows import REQUESTS
 from ksched.traces.jobs.joined_rows import identity, varies
 from ksched.traces.jobs.lifetimes import add_times
@@ -64,10 +65,11 @@ def ignored_columns(table: InputTable, taken: Mapping[str, Taken]) -> list[str]:
 
 
 def settle_columns(table: InputTable, taken: dict[str, Taken], *, has_usage_table: bool) -> None:
-    """Add the columns of usage, limits, further times and services to those ``taken``."""
+    """Add the columns of usage, limits, further times, services and power to those ``taken``."""
     find_usage(table.rows, taken, ignored_columns(table, taken), table.columns, table.units)
     add_times(table.rows, taken, ignored_columns(table, taken), table.columns, table.units)
     find_service(table, taken, ignored_columns(table, taken), has_usage_table=has_usage_table)
+    find_power(table, taken, ignored_columns(table, taken))
     if has_usage_table and "pod" not in taken:  # its series find their pods by name
         _name_rows(table, taken)
 

@@ -44,6 +44,7 @@ _WRITTEN_PERIODS = {UNITS["price"][period]: period for period in ("hour", "day",
 _UNIT_NAMES = {
     "memory": ("gib", "gb", "mib", "mb"),
     "cpu": ("millicores",),
+    "power": ("watts", "kw"),
     "run": ("seconds", "secs", "hours", "minutes"),
 }
 """Columns that are named only by their unit."""

@@ -218,6 +218,9 @@ JOB_COLUMNS = (
     _meaning("gpu_model", "text", "models it may run on, with | between them", GPU_MODEL),
     _meaning("gpu_memory", "memory", "memory needed on each GPU, or on a share of one; read if the nodes have it too",
              "gpu_mem gpu_ram vram gmem", ("gpu memory [size per request job]",)),
+    _meaning("power", "power", "power that the row's pods draw together, in place of the estimate from their requests; "
+             "it needs a unit, as in `power_kw`", "",
+             ("power [draw used mean job total]", "power per node|pods [draw used mean]")),
     _meaning("user", "text", "who submitted it", "user_id username user_name owner id_user submitter"),
     _meaning("tenant", "text", "organisation or group of the user", "group group_id organization organisation org "
              "account project team department subscription"),
@@ -286,7 +289,8 @@ NODE_COLUMNS = (
              "instance_price instance_cost price_per_node cost_per_node price_per_instance cost_per_instance "
              "price_per_unit cost_per_unit price_each cost_each cost list_price retail_price " + _ON_DEMAND_PRICE),
     _meaning("speed", "number", "the factor that divides a job's run time; also `speed_factor` or `relative_speed`"),
-    _meaning("mips", "number", "million instructions that each core executes in a second, for jobs with a `length`"),
+    _meaning("mips", "number", "million instructions that each core executes in a second, for jobs with a `length`; "
+             "beside run times, it is read only on request"),
     _meaning("idle_watts", "power", "power of one idle node, with its GPUs", _of_power("idle min static base")),
     _meaning("max_watts", "power", "its power at full load", _of_power("max peak full full_load busy") + " tdp"),
     _meaning("pue", "number", "power usage effectiveness of its site", "power_usage_effectiveness"),
@@ -333,10 +337,11 @@ IMAGE_MEANINGS = ("image", "image_size")
 FOUND_BY_CONTEXT = (
     *(MEANINGS[name] for name in ("service", "length", "cpu_peak", "memory_peak", *LIMITS, *IMAGE_MEANINGS)),
     MEANINGS["gpu_memory"],
+    MEANINGS["power"],
     MEANINGS["successors"],
     *(NODE_MEANINGS[name] for name in ("speed", "mips")),
 )
-"""The meanings for which a header is not enough: see ``usage_headers.py``, ``services.py`` and ``node_speeds.py``."""
+"""The meanings for which a header is not enough, and which the module of each finds, such as ``node_speeds.py``."""
 
 NAMING = ("namespace", "service", "job", "task", "pod")
 """The meanings by which a series finds its pod."""
