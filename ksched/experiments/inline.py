@@ -206,6 +206,11 @@ def _policy_layers(keys: Mapping[str, Any]) -> list[list[Any]]:
     return layers
 
 
+def is_inline(experiment: Experiment) -> bool:
+    """Return whether an experiment's keys are the keyword arguments of a call."""
+    return isinstance(experiment.document, _Unnumbered)
+
+
 class _Unnumbered(Document):
     """A generated document. Messages leave out line numbers, since the user never saw its text."""
 

@@ -34,6 +34,7 @@ class Fact(Enum):
 
     INPUTS = "what the policy reads"
     ESTIMATES = "whether the policy reads estimates"
+    NODE_COLUMNS = "which columns of the nodes are read"
     AT_ONCE = "whether all jobs are submitted at once"
     WAITS = "whether jobs wait under the baseline"
     OVERFULL = "whether pods are left without a node"
@@ -99,8 +100,8 @@ class Facts:
 
     Attributes:
         measured: For each fact one of the records above, a bool, for PERIODS the obstacle or "", for
-            OVERLOAD the metric or "", for INPUTS their names, for ESTIMATES the policy or "", and for a panel its
-            ranking or None.
+            OVERLOAD the metric or "", for INPUTS and NODE_COLUMNS their names, for ESTIMATES the policy or "", and
+            for a panel its ranking or None.
         open: The assumed ones, in the order in which they were needed.
     """
 

@@ -59,6 +59,7 @@ class FirstReplays:
         measures: dict[Fact, Callable[[], Any]] = {
             Fact.INPUTS: self._inputs,
             Fact.ESTIMATES: self._reader_of_estimates,
+            Fact.NODE_COLUMNS: self._node_columns,
             Fact.AT_ONCE: self._arrive_at_once,
             Fact.WAITS: self._waits,
             Fact.OVERLOAD: self._overload,
@@ -94,6 +95,11 @@ class FirstReplays:
         policies = (*self._study.studied, self._study.baseline.label)
         runs = [replay.run for replay in self._replays({"policy": policies, **self._every_table()})]
         return next((run.axes["policy"] for run in runs if run.facts.get("reads_filled_estimates")), "")
+
+    def _node_columns(self) -> frozenset[str]:
+        replays = self._replays({"policy": self._deciding_policies(), **self._every_table()})
+        read = [replay.run.facts.get("columns_read", {}).get("node", ()) for replay in replays]
+        return frozenset(name for names in read for name in names)
 
     def _arrive_at_once(self) -> bool:
         return all(replay.replicas["t_submit_us"].nunique() == 1 for replay in self._of_baseline())

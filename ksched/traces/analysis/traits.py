@@ -5,13 +5,13 @@ from __future__ import annotations
 import numpy as np
 
 from ksched.common.signals import CARBON, PRICE
-from ksched.objects.wellknown import POWER_ANNOTATIONS, WATTS_COLUMN
+from ksched.objects.wellknown import POWER_ANNOTATIONS, REGION_LABEL, WATTS_COLUMN, ZONE_LABEL
 from ksched.question import TraceTraits
 from ksched.traces.edit.jobs import together
 from ksched.traces.edit.rollouts import has_rollouts
 from ksched.traces.kubernetes.recorded import is_cluster
 from ksched.traces.named.named_workloads import as_published
-from ksched.traces.own_columns import REGION_LABEL, ZONE_LABEL, columns_of
+from ksched.traces.own_columns import columns_of
 from ksched.traces.pools import SIZE_TOLERANCE
 from ksched.traces.recorded.recorded_placement import start_nodes
 from ksched.traces.replaying.dependencies import has_dependencies, has_transfers

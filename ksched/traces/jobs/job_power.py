@@ -81,8 +81,6 @@ def with_power(pods: pa.Table, jobs: JobRows) -> pa.Table:
     if np.isnan(watts).any():
         jobs.rows.note(column.column, "where it is empty, the power follows from the requests")
     if (jobs.pods > 1).any() and not has_term(column.column, "per"):
-        jobs.rows.note(
-            column.column, "divided among the pods of a row, since the header lacks per_pod"
-        )
+        jobs.rows.note(column.column, "divided among the pods of a row, since the header lacks per_pod")
         watts = watts / jobs.pods
     return pods.append_column(name_of("recognized", WATTS_COLUMN), pa.array(watts[jobs.row], from_pandas=True))

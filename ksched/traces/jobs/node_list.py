@@ -32,7 +32,7 @@ from ksched.traces.jobs.first_rows import node_reading
 from ksched.traces.jobs.job_rows import JobRows, codes
 from ksched.traces.jobs.kept_columns import Kept, kept_node_columns, node_labels, with_kept
 from ksched.traces.jobs.node_power import power_columns
-from ksched.traces.jobs.node_speeds import Speeds
+from ksched.traces.jobs.node_speeds import Speeds, unread_mips
 from ksched.traces.jobs.placement import gpu_resource, parsed, queue_labels, renamed, valid_node_name
 from ksched.traces.jobs.prices import hourly_prices, unit_price
 from ksched.traces.jobs.slurm import SINFO_FIELDS, InputTable, translate_sinfo
@@ -155,6 +155,7 @@ def listed_nodes(
     own = dict.fromkeys(kept, "") | {signal.column: f"signal {name}" for name, signal in constants.items()}
     reading = node_reading(table.rows, taken, nodes, own, assumed_amounts(taken, stated))
     notes = list(node_notes(table, taken, kept=kept))
+    notes += unread_mips(table, taken, speeds, kept)
     if PRICE in constants:  # the price of electricity must not be offered as that of the node
         notes = [note for note in notes if (note.kind, note.subject) != ("missing-column", "price")]
     return ListedNodes(nodes, constants, notes, reading)

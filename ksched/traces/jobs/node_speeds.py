@@ -6,7 +6,7 @@ Each form becomes a nominal run time for each job, and speeds that divide it (:m
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
@@ -15,7 +15,7 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.common.csv_files import column_key
-from ksched.common.warning_record import Rank, WarningRecord
+from ksched.common.warning_record import UNREAD_MIPS, Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.objects.wellknown import SPEED_COLUMN_LABEL
 from ksched.traces.build import table_of
@@ -157,8 +157,16 @@ def _is_numeric(rows: TableRows, column: str) -> bool:
 
 
 def _node_factors(nodes: InputTable, taken: dict[str, Taken]) -> Array | None:
-    """Read the nodes' column ``speed``; None if there is none, or if its values do not look like factors."""
+    """Read the nodes' column ``speed``; None if there is none, or if its values do not look like factors.
+
+    A column of MIPS that the user has chosen takes its place.
+    """
     rows = nodes.rows
+    if nodes.columns.get("mips"):
+        mips = _node_mips(nodes, taken)
+        assert mips is not None
+        rows.note(taken["mips"].column, f"run times hold at {mips.min():g} MIPS, and are shorter on faster nodes")
+        return np.asarray(mips / mips.min())
     column = _find(nodes, taken, "speed", _SPEED)
     if column is None:
         return None
@@ -196,6 +204,20 @@ def _node_mips(nodes: InputTable, taken: dict[str, Taken]) -> Array | None:
         return None
     taken["mips"] = Taken(NODE_MEANINGS["mips"], column)
     return _positive(nodes.rows, column, "write the million instructions that one core executes in a second")
+
+
+def unread_mips(
+    nodes: InputTable, taken: Mapping[str, Taken], speeds: Speeds, kept: Mapping[str, pa.Array]
+) -> Iterator[WarningRecord]:
+    """Note unequal MIPS that give no speeds. The run times may include them, or a policy may read them."""
+    if speeds.of_nodes is not None or speeds.matrix is not None:
+        return
+    header = _find(nodes, taken, "mips", _MIPS)
+    if header not in kept or not pa.types.is_floating(kept[header].type):
+        return
+    if len(kept[header].drop_null().unique()) > 1:
+        text = f"nodes, {header}: changes no run time; {column_option('nodes.mips', header)} makes it their speed"
+        yield WarningRecord(UNREAD_MIPS, text, header, Rank.NOTE)
 
 
 def _length_column(

@@ -5,6 +5,7 @@ Each module has the steps of one topic. A step is given what it needs, and retur
 - ``question.py``: the facts that decide the question, its metrics and its title.
 - ``model.py``: the cluster and the replay of one workload. ``per_workload.py`` applies it to each.
 - ``suitability.py``: the rollout of requests, and the refusal of policies that need another model.
+- ``speeds.py``: the question whether the nodes' MIPS are their speeds.
 - ``policies.py``: the baseline and the rivals.
 - ``panel.py``: the built-in policies from which a rival is chosen.
 - ``replicates.py``: what a verdict is tested on.
@@ -26,6 +27,7 @@ from ksched.experiments.study.defaults.replicates import (
     read_replicates,
     warn_without_waits,
 )
+from ksched.experiments.study.defaults.speeds import ask_about_mips
 from ksched.experiments.study.defaults.suitability import Obstacles, choose_rollout, obstacles_of
 from ksched.experiments.study.draft import Draft
 from ksched.experiments.study.facts import Fact, Facts, Message, Purpose
@@ -78,6 +80,7 @@ def resolve(request: StudyRequest, model: Model, measured: Mapping[Fact, Any]) -
     facts = Facts(measured, request.purpose)
     if obstacles.estimates and (reader := facts.get(Fact.ESTIMATES, "")):
         raise obstacles.estimates.error(reader)
+    ask_about_mips(request, facts)
 
     draft = Draft(request.given)
     asked = ask(request, facts)
