@@ -24,7 +24,7 @@ from ksched.objects.own_cells import node_column_names as node_column_names
 from ksched.objects.wellknown import WATTS_COLUMN
 from ksched.tables.arrays import AnyArray
 from ksched.tables.shown import Shown
-from ksched.tables.unknown_names import is_reading_for_the_model, note_column, note_input, note_optional
+from ksched.tables.unknown_names import is_reading_for_the_model, note_column, note_optional
 
 if TYPE_CHECKING:
     from ksched.tables.pod_view import PodView
@@ -109,7 +109,6 @@ def pod_watts(pod: PodView) -> float:
     columns = _shown.value
     if not columns.has_watts:
         return math.nan
-    note_input("job watts")
     columns.read_of_jobs.add(WATTS_COLUMN)
     return float(columns.of_pod(pod, WATTS_COLUMN))
 

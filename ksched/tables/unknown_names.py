@@ -132,8 +132,7 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
         self.columns_read: defaultdict[str, set[str]] = defaultdict(set)
         """The own columns that plugins have read, of a "job" or a "node"; under "model", that of ``nodes.model``."""
         self.inputs_read: set[str] = set()
-        """What else plugins were given: "deadlines", "watts", "job watts", "run times by node", "signal NAME" or
-        "forecast"."""
+        """What else plugins were given: "deadlines", "watts", "run times by node", "signal NAME" or "forecast"."""
         self.read_by_user: set[tuple[Kind, str]] = set()
         """The names that the user's own policy has read, rather than a built-in plugin or a run-time model."""
         self.of_models: tuple[Any, Any, Any, Any] = set(), defaultdict(set), set(), set()

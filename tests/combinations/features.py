@@ -359,6 +359,12 @@ class Linear:
 """
 
 
+@feature(0.5, needs="watts")
+def job_power(s, rng):
+    """Most jobs have their own power. The class of ``power_model`` leaves it out."""
+    s.job_watts = {job.name: rng.randrange(0, 900, 50) for job in s.jobs if rng.random() < 0.8}
+
+
 @feature(0.6, needs="watts")
 def signals(s, rng):
     s.carbon = {rack: [rng.randrange(0, 500, 50) for _ in range(12)] for rack in ("r0", "r1")}

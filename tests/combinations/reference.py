@@ -312,7 +312,7 @@ def _arrivals(run: Observed) -> list[int]:
 
 
 def _job_carbon(run: Observed) -> dict[tuple[str, str], float]:
-    """Sum the emissions pod by pod, where a pod's power follows from its request alone."""
+    """Sum the emissions pod by pod, where a pod's power follows from its request alone, or is its own."""
     s = run.scenario
     if not s.carbon or s.replicates or run.crashes or "autoscaling" in s.cluster or s.replay["mode"] != "timestamp":
         return {}
@@ -323,10 +323,13 @@ def _job_carbon(run: Observed) -> dict[tuple[str, str], float]:
     grams = 0.0
     for pod in filter(accepted, run.tables["pods"]):
         values = s.carbon_of(racks[pod["node"]])
+        watts = (full - idle) * pod["cpu_milli"] / 1000
+        if not s.has("power_model"):
+            watts = s.job_watts.get(pod["job"].rpartition("/")[2], watts)
         for step, value in enumerate(values):
             step_end = (step + 1) * SIGNAL_STEP_S * US if step + 1 < len(values) else math.inf
             held_us = min(end_of(pod), run.end_us, step_end) - max(pod["t_scheduled_us"], step * SIGNAL_STEP_S * US)
-            grams += value * (full - idle) * pod["cpu_milli"] / 1000 * max(held_us, 0) / US / 3.6e6
+            grams += value * watts * max(held_us, 0) / US / 3.6e6
     return {("job_carbon", ""): grams / 1000}
 
 

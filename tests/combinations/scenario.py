@@ -8,10 +8,13 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from random import Random
 
+import pyarrow as pa
 import yaml
 
+from ksched.objects.wellknown import WATTS_COLUMN
 from ksched.traces import Trace, write_trace
 from ksched.traces.build import table_of
+from ksched.traces.own_columns import name_of
 from ksched.traces.schema import TABLES, Manifest, WorkloadKind
 
 INSTANCE_TYPE = "node.kubernetes.io/instance-type"
@@ -146,6 +149,8 @@ class Scenario:
     """Whether jobs and nodes have own columns: their ``label``, which is their name, and a ``weight``."""
     watts_per_core: tuple[int, int] | None = None
     """When idle, and at full load."""
+    job_watts: dict[str, int] = field(default_factory=dict)
+    """By job, the power of each of its pods. The others have none of their own."""
     carbon: dict[str, list[int]] = field(default_factory=dict)
     speed_steps: list[float] = field(default_factory=list)
     """The signal ``speed`` of the first node."""
@@ -273,6 +278,9 @@ class Scenario:
             for name, of_rows in owners.items():
                 tables[name] = tables[name].append_column("x_label", [[owner.name for owner in of_rows]])
                 tables[name] = tables[name].append_column("x_weight", [[float(owner.cpu) for owner in of_rows]])
+        if self.job_watts:
+            watts = [self.job_watts.get(jobs[pod["workload_id"]].name) for pod in rows["pods"]]
+            tables["pods"] = tables["pods"].append_column(name_of("recognized", WATTS_COLUMN), pa.array(watts, "f8"))
         return Trace.from_tables(Manifest(name="drawn", source=f"seed {self.seed}"), tables, "drawn")
 
 

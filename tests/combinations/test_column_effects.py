@@ -109,6 +109,7 @@ JOB_CASES = {
     "gpu": Case(1, 2, {"cpu": 1}, ONE_NODE | {"gpu": 2}),
     "gpu_model": Case("T4", "A100", {"gpu": 1}, {"gpu": 1, "gpu_model": ["T4", "A100"]}),
     "gpu_memory": Case("10Gi", "20Gi", {"cpu": 1}, ONE_NODE | WITH_GPUS),
+    "power": Case("100 W", "2 kW", metric="energy"),
     "user": for_policies(lambda pod: pod.user),
     "tenant": for_policies(lambda pod: pod.tenant),
     "queue": Case("x", "y", nodes={"partition": ["x", "y"]}),

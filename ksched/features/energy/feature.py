@@ -16,7 +16,7 @@ from ksched.cluster.priorities import OBSERVE
 from ksched.common.signals import CARBON, PRICE, signals_of
 from ksched.common.times import replay_horizon_us
 from ksched.features.energy.placements import PODS_SCHEMA, DeviceLog, Placements
-from ksched.features.energy.steps import NodeHistory, RunHistory, check_model, watts_table
+from ksched.features.energy.steps import JOB_WATTS, NodeHistory, RunHistory, check_model, watts_table
 from ksched.framework.configure.model_kinds import POWER_MODEL
 from ksched.framework.configure.own_models import OwnModel, model_hash
 from ksched.objects import Node
@@ -150,11 +150,15 @@ class EnergyFeature(RecordingFeature):
 
     @classmethod
     def run_facts(cls, setup: Setup, cluster: Cluster, missing: UnknownNames) -> dict[str, Any]:
+        facts: dict[str, Any] = {}
+        if setup.energy.model is not None and has_job_power(setup.trace()):
+            _, _, inputs_of_models, _ = missing.of_models
+            facts["ignores_job_power"] = JOB_WATTS not in inputs_of_models
         if not setup.is_timed:
-            return {}
+            return facts
         assert setup.replay is not None
         trace = setup.trace()
-        facts: dict[str, Any] = {"is_packing": setup.replay.get("horizon") is None and is_packing(trace)}
+        facts["is_packing"] = setup.replay.get("horizon") is None and is_packing(trace)
         if (start_us := start_unix_us(trace)) is not None:
             facts["start"] = {"unix_us": start_us, "tz": trace.manifest.tz or "UTC"}
         return facts

@@ -20,7 +20,6 @@ from ksched.tables.arrays import BoolArray, Int64Array
 from ksched.tables.column import NodeTableColumn
 from ksched.tables.node_table import MILLIWATTS
 from ksched.tables.pod_counts import PodSelector
-from ksched.tables.unknown_names import ReadingForTheModel
 
 FOREVER_US = 2**55
 _COLUMNS = {CPU: "cpu_milli", MEMORY: "memory_b", EPHEMERAL_STORAGE: "disk_b"}
@@ -59,8 +58,7 @@ class DeviceLog(NodeTableColumn):
             return
         holdings = self._holdings[pod.key, node_name]
         if not holdings or holdings[-1].devices != devices or holdings[-1].info is not pod.info:
-            with ReadingForTheModel():
-                watts = pod.watts
+            watts = pod.watts
             milliwatts = 0 if math.isnan(watts) else round(watts * MILLIWATTS)
             holdings.append(_Holding(self._kernel.now // 1000, pod.info, devices, milliwatts))
 

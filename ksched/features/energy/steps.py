@@ -28,6 +28,8 @@ from ksched.tables.power import PowerModel
 from ksched.tables.signals import shown_signals
 from ksched.tables.unknown_names import note_input
 
+JOB_WATTS = "job watts"
+"""Among the inputs that a model has read, the jobs' own power."""
 _BATCH = 64
 """The nodes whose steps are in memory together. A step's key has its node above its time."""
 _TIME_BITS = FOREVER_US.bit_length()
@@ -206,7 +208,7 @@ class _PastNodes(LoadedNodes):
 
     @property
     def job_watts(self) -> FloatArray:
-        note_input("job watts")
+        note_input(JOB_WATTS)
         return self._total(self._pods.milliwatts[self._batch.rows]) / MILLIWATTS
 
     def pods_matching(self, selector: PodSelector | Mapping[str, str]) -> Int32Array:

@@ -53,6 +53,8 @@ def power_model(runs: Iterable[RunTables]) -> PowerModel | None:
     replaced = []
     if (has_pattern & has_watts).any():
         replaced.append("the nodes' watts")
+    if any(tables.run.facts.get("ignores_job_power") for tables in modelled):
+        replaced.append("the jobs' power")
     if options.overhead is not None and (nodes["pue"] != 1).any():
         replaced.append("the nodes' PUE")
     given = [name for name in (CARBON, PRICE) if getattr(options, name) is not None]

@@ -13,6 +13,7 @@ from ksched.common.accounting.arrays import Bools, Ints
 from ksched.report.data.column_arrays import Arrays, ColumnArrays, columns_of, select_rows
 from ksched.report.data.counting import time_within
 from ksched.report.data.job_classes import Floats, is_daemon, positions
+from ksched.report.data.job_power import power_of_pods
 from ksched.report.data.results import RunTables, once_a_run
 
 REQUEST = {"cpu": "cpu_milli", "memory": "memory_b", "gpu": "gpu_milli"}
@@ -68,6 +69,7 @@ def node_intervals(run: RunTables) -> Arrays:
         The columns ``row`` (of ``nodes``), ``begin`` and ``end`` in us, the ``cpu``, ``memory``, ``gpu`` and
         ``pods`` held, the ``workload_pods`` among these (see :func:`is_daemon`), the ``ending_pods`` among those,
         and ``down``: the node has crashed, and holds nothing even if pods are still bound to it.
+        If jobs have their own power, there are also the sums of :func:`power_of_pods`.
         The final state lasts until 1 us after the run, so that it always has an interval.
     """
     added, removed = _lifetimes(run)
@@ -91,7 +93,8 @@ def node_intervals(run: RunTables) -> Arrays:
     last_added = np.maximum.accumulate(np.where(order < len(rows), order, 0))
     columns = {"row": rows[last_added[lasting]], "begin": at[lasting], "end": at[lasting + 1]}
     no_change = np.zeros(len(rows), dtype=np.int64)
-    for name in ("down", *REQUEST, "pods", "workload_pods", "ending_pods"):
+    amounts = [name for name in pods if name not in (*columns, "down")]
+    for name in ("down", *amounts):
         amount = pods[name]
         # Everything is released by the end of a stay, so the sum is zero again for the next one.
         total = np.cumsum(np.concatenate([no_change, amount, -amount, no_change])[order])[lasting]
@@ -112,6 +115,7 @@ def _occupants(run: RunTables, added: Ints) -> Arrays:
     occupants["pods"] = np.ones(len(pods), dtype=np.int64)
     occupants["workload_pods"] = (~is_daemon(run)).astype(np.int64)
     occupants["ending_pods"] = occupants["workload_pods"] * pods.is_known("t_end_us")
+    occupants |= power_of_pods(run)
     occupants["down"] = np.zeros(len(pods), dtype=np.int64)
     occupants = select_rows(occupants, run.held_node)
 

@@ -104,7 +104,11 @@ def _source_rows(run: Run, table: str, rows: pd.DataFrame) -> JobPositions:
         return of_replicas[positions(rows["job"], replicas["job"])]
     stored = run.table("job_columns", KEYS[table])
     wanted, known = (pa.array(_replica_numbers(table_rows, stored)) for table_rows in (rows, stored))
-    return np.array(ints(pc.index_in(wanted, known), -1), dtype=np.intp)
+    found = np.array(ints(pc.index_in(wanted, known), -1), dtype=np.intp)
+    if table == "pods" and "job" in rows and (found < 0).any():
+        # The further workers of an elastic job are like its first pod.
+        return np.where(found < 0, _source_rows(run, "jobs", rows), found)
+    return found
 
 
 def _replica_numbers(rows: pd.DataFrame, stored: pd.DataFrame) -> JobPositions:

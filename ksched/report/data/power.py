@@ -13,6 +13,7 @@ from ksched.common.documents import Document, validated
 from ksched.common.power import EnergyOptions, NodePower, RatedPower
 from ksched.common.signals import Series, constant_series, daily_series, local_date, signals_of
 from ksched.errors import InputError
+from ksched.report.data.job_power import split_load
 from ksched.report.data.measured_time import measured_time, without_lasting_tail
 from ksched.report.data.occupancy import has_served_usage, node_intervals, split_intervals, usage_intervals
 from ksched.report.data.results import Run, RunTables, once_a_run
@@ -145,10 +146,11 @@ def _by_curves(held: pd.DataFrame, options: EnergyOptions, *, above_idle: bool) 
     models = held["gpu_model"].astype("object").fillna("").to_numpy(dtype="object")
     devices = held["gpu_count"].to_numpy()
     rated = RatedPower(*(held[name].to_numpy(dtype=np.float64) for name in RatedPower._fields))
-    used = held["cpu"].to_numpy() / _MILLI
-    busy = held["gpu"].to_numpy() / _MILLI
+    cpu_milli, gpu_milli, job_watts = split_load(held)
+    used = cpu_milli / _MILLI
+    busy = gpu_milli / _MILLI
 
-    watts = power.watts(names, used, threads, models, busy, devices, rated)
+    watts = job_watts + power.watts(names, used, threads, models, busy, devices, rated)
     if above_idle:
         watts = watts - power.watts(names, 0 * used, threads, models, 0 * busy, devices, rated)
     return np.asarray(watts)

@@ -26,7 +26,7 @@ def _is_packing(setting: Setting) -> bool:
 
 _MODEL = Need(
     "a power model",
-    "give the nodes idle_watts and max_watts, or write `energy: true` in the experiment",
+    "give the nodes idle_watts and max_watts, or the jobs power_w, or write `energy: true` in the experiment",
     lambda setting: setting.experiment.get("energy") not in (None, False) or setting.trace_has("power"),
 )
 _DURATION = Need(
@@ -111,7 +111,8 @@ def _total(run: RunTables, signal: str = "", *, above_idle: bool = False) -> flo
 def energy(run: RunTables) -> float:
     """Energy of the nodes while they have pods, from their watts, published curves or `energy.model`. Under
     `switch_off_empty: false`, idle power counts for the stated or planned time.
-    CPU load is the served usage where `usage` is replayed, and otherwise the requests."""
+    CPU load is the served usage where `usage` is replayed, and otherwise the requests. A job with its own `power` adds
+    that to the idle power instead."""
     return _total(run)
 
 

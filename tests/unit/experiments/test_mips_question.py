@@ -19,7 +19,7 @@ JOBS = pd.DataFrame({"submit_s": [0, 0], "run_s": 120, "cpu": 1})
 NODES = pd.DataFrame({"name": ["slow", "fast"], "cpu": 1, "Host MIPS": [1500, 4500]})
 RUN_TIMES = ([40, 120], [120, 120])
 """If the MIPS are speeds, and if they are ignored."""
-KEYS = {"rivals": [], "replicates": {"draws": 0}, "jobs": 1, "progress": False}
+KEYS = {"jobs": 1, "progress": False}
 
 
 def run_times(results):
@@ -39,40 +39,44 @@ def tables(tmp_path, monkeypatch):
 
 
 def compare(*words):
-    done = CliRunner().invoke(app, ["compare", *words, "-j", "1", "--no-figures", "-o", "out"], env={"COLUMNS": "999"})
-    return done.exit_code, " ".join(done.output.split())
+    done = CliRunner().invoke(app, ["compare", *words, "-j", "1", "--no-figures", "-o", "out"])
+    if done.exception is not None:
+        raise done.exception
+
+
+def question(ask):
+    with pytest.raises(InputError, match="differ in Host MIPS") as refusal:
+        ask()
+    return refusal.value.hint
 
 
 def test_both_flags_answer_it(tables):
     words = ["jobs.csv", "--nodes", "nodes.csv", "--policy", "MostAllocated", "--baseline", "default"]
     words += ["--rival", "none", "--draws", "0"]
-    code, text = compare(*words)
-    assert code == 2
-    flags = re.findall(r"""--[\w-]+ ["'].+?["']""", text.partition("error")[2])
+    hint = question(lambda: compare(*words))
+    flags = re.findall(r"""--[\w-]+ ["'].+?["']""", hint)
     for flag, expected in zip(flags, RUN_TIMES, strict=True):
-        assert compare(*words, *shlex.split(flag))[0] == 0
+        compare(*words, *shlex.split(flag))
         assert run_times(ksched.open_results("out")) == pytest.approx(expected)
 
 
 def test_both_keys_answer_it(tables, tmp_path):
     def study(more):
-        trace = {"jobs": "jobs.csv", "nodes": "nodes.csv", "replicates": {"draws": 0}} | more
+        trace = {"jobs": "jobs.csv", "nodes": "nodes.csv"} | more
         axes = {"policy": {"default": {}, "mine": "MostAllocated"}}
-        keys = {"name": "mips", "trace": trace, "axes": axes, "baseline": "default", "rivals": []}
+        keys = {"name": "mips", "trace": trace, "axes": axes, "baseline": {"policy": "default"}}
         (tmp_path / "mips.yaml").write_text(yaml.safe_dump(keys))
-        return compare("mips.yaml")
+        compare("mips.yaml")
 
-    code, text = study({})
-    assert code == 2
-    for key, expected in zip(re.findall("`(.+?)`", text.partition("error")[2]), RUN_TIMES, strict=True):
-        assert study(yaml.safe_load(key))[0] == 0
+    hint = question(lambda: study({}))
+    for key, expected in zip(re.findall("`(.+?)`", hint), RUN_TIMES, strict=True):
+        study(yaml.safe_load(key))
         assert run_times(ksched.open_results("out")) == pytest.approx(expected)
 
 
 def test_both_keywords_answer_it():
-    with pytest.raises(InputError) as refusal:
-        evaluate()
-    for keyword, expected in zip(re.findall("`(.+?)`", refusal.value.hint), RUN_TIMES, strict=True):
+    hint = question(evaluate)
+    for keyword, expected in zip(re.findall("`(.+?)`", hint), RUN_TIMES, strict=True):
         name, _, value = keyword.partition("=")
         assert run_times(evaluate(**{name: yaml.safe_load(value)}).results) == pytest.approx(expected)
 
