@@ -29,6 +29,7 @@ from ksched.framework.diagnostics.plugin_watch import (
 )
 from ksched.framework.protocols import REQUESTS, SCALING_POINTS
 from ksched.framework.status import Status
+from ksched.objects.gpu import means_whole_gpus
 from ksched.tables import EndedPod, NodeTable, NodeView, PodView, UnknownName, noting_unknown_names
 from ksched.tables.factories import make_table
 from ksched.testing.contract import clusters
@@ -151,6 +152,7 @@ class Subject:
             for one in noted.values()
             if one.kind in ("resource", "label", "usage")
             and one.name not in (known.resources if one.kind == "resource" else known.labels)
+            and not (one.kind == "resource" and means_whole_gpus(one.name, known.resources))
         ]
         return {one: one.sentence(known) for one in unknown}
 

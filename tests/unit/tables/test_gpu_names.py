@@ -6,6 +6,8 @@ import pytest
 
 import ksched
 from ksched.objects.gpu import GPU_MILLI
+from ksched.runs.policies import ANY_CLUSTER, complete
+from ksched.runs.policies.reading import read_policy
 from ksched.tables import NodeView, PodView
 from ksched.tables.known_names import KnownNames
 from ksched.tables.loaded_nodes import ExpectedNodes
@@ -109,3 +111,28 @@ async def test_a_request_fits_only_a_node_with_that_very_resource():
         reason, message = await cluster.reason("whole")
     assert reason == "Unschedulable"
     assert f"Insufficient {NVIDIA}" in message
+
+
+FEWEST_FREE = """
+class FewestFree:
+    name = "FewestFree"
+
+    def filter(self, cycle, pod, nodes):
+        return nodes.free("{0}") == pod.request("{0}")
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("written", "read"), [(NVIDIA, "gpu"), (GPU_MILLI, NVIDIA)])
+@in_loop
+async def test_the_live_scheduler_counts_devices(tmp_path, written, read):
+    (tmp_path / "fewest.py").write_text(FEWEST_FREE.format(read))
+    configuration = complete(read_policy(str(tmp_path / "fewest.py")), ANY_CLUSTER, None).load_scheduler()
+    async with live(0) as cluster:
+        for count in (2, 3, 8):
+            await cluster.create(gpu_node(f"has-{count}", written, count))
+        await cluster.schedule(configuration=configuration)
+        await cluster.create(gpu_pod("three", written, 3))
+        await cluster.says("has-3")
+        assert (await cluster.pod("three"))["spec"]["nodeName"] == "has-3"
+        assert not cluster.warnings

@@ -85,6 +85,21 @@ def test_a_job_without_power_keeps_its_estimate(more, keys, watts):
     assert values(result, "job_energy") == pytest.approx([1.5 * (18 + watts / 1000)])
 
 
+class Doubles:
+    name = "Doubles"
+
+    def plan_jobs(self, plan, jobs, nodes):
+        for row in range(len(jobs)):
+            plan.run(row, 4)
+
+
+@pytest.mark.slow
+def test_the_further_workers_of_an_elastic_job_draw_it_too():
+    jobs = pd.DataFrame([{"submit_h": 0, "run_h": 3, "cpu": 1, "pods": 2, "gang_min": 2, "power_kw": 2}])
+    result = evaluate(jobs, policy=Doubles, run_time={"scaling": {2: 1.5}})
+    assert values(result, "job_energy") == pytest.approx([1.5 * 4 * 2], rel=1e-3)
+
+
 @pytest.mark.slow
 def test_a_packing_problem_has_the_sum():
     assert values(evaluate(JOBS[["cpu", "power_kw"]]), "power_final") == pytest.approx([1.5 * 10_100])
