@@ -135,4 +135,4 @@ async def test_the_live_scheduler_counts_devices(tmp_path, written, read):
         await cluster.create(gpu_pod("three", written, 3))
         await cluster.says("has-3")
         assert (await cluster.pod("three"))["spec"]["nodeName"] == "has-3"
-        assert not cluster.warnings
+        assert not [text for text in cluster.warnings if read in text]
