@@ -9,12 +9,12 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.common import randomness
+from ksched.common.power.options import WATTS_COLUMN
 from ksched.errors import PluginError
 from ksched.framework.diagnostics.plugin_values import Scalar
 from ksched.framework.listers import Listers
 from ksched.framework.queue_view import OtherPodsView, QueuedPods, RunningPods
 from ksched.objects import KubeObject, PodSpec
-from ksched.objects.wellknown import WATTS_COLUMN
 from ksched.tables import NodeTable, NodeView, PodView, own_columns, unknown_names
 from ksched.tables.arrays import AnyArray
 from ksched.tables.unknown_names import note_optional, note_present

@@ -30,8 +30,6 @@ POWER_ANNOTATIONS: Final = {
     "pue": "ksched.dev/pue",
 }
 """A node's power when idle and at full load, and the PUE of its site, by their columns in a trace."""
-WATTS_COLUMN: Final = "ksched.dev/watts"
-"""The column that an import adds to a job table with power: that of each pod, in watts."""
 COLUMNS_ANNOTATION: Final = "ksched.dev/columns"
 """The cells of a node or a pod in its user's table, as a JSON object."""
 WORKLOAD_ANNOTATION: Final = "ksched.dev/workload"

@@ -45,7 +45,7 @@ class Interner(Generic[T]):
         """Return the id of ``value`` or None if it was never seen."""
         return self._ids.get(value)
 
-    def __contains__(self, value: T) -> bool:
+    def __contains__(self, value: object) -> bool:
         return value in self._ids
 
     def __len__(self) -> int:

@@ -405,8 +405,8 @@ class NodeView:
         self.reads |= USAGE | COUNTED | SPECIFIC
         table = self._table
         if table.pods_version is None:  # a dry run, as in limits
-            return np.array([table.milliwatts(row) for row in self._numbers()]) / MILLIWATTS
-        return table.milliwatt_totals()[self._select] / MILLIWATTS
+            return np.array([table.milliwatts(row) / MILLIWATTS for row in self._numbers()])
+        return np.asarray(table.milliwatt_totals()[self._select] / MILLIWATTS)
 
     def added_watts(self, pod: PodView) -> FloatArray:
         """Return the power that a pod would add to each node, with its PUE, float64[n].
@@ -486,7 +486,9 @@ class NodeView:
         self.reads |= NODE | SPECIFIC
         row = self._table.resources.get(resource)
         if row is None:
-            return (self.devices.count > 0) if self._counts_devices(resource) else np.zeros(self.n, dtype=np.bool_)
+            if self._counts_devices(resource):
+                return self.devices.count > 0
+            return np.zeros(self.n, dtype=np.bool_)
         declared = self._table.allocatable[row, self._select] > 0
         for position in np.flatnonzero(~declared).tolist():
             declared[position] = resource in self._table.nodes[int(self.rows[position])].status.allocatable
@@ -602,7 +604,7 @@ class NodeView:
         if self._table.resource_rows(resources) is not None:
             return amounts
         is_known = np.array([resource in self._table.resources for resource in resources])
-        return amounts * is_known[:, None]
+        return np.where(is_known[:, None], amounts, 0)
 
     def nonzero_requested_of(self, resources: tuple[str, ...]) -> Int64Array:
         """Return :meth:`nonzero_requested` of cpu and memory, :meth:`requested` of others, int64[k, n]."""

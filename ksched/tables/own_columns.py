@@ -15,13 +15,13 @@ import numpy as np
 import numpy.typing as npt
 
 from ksched.common.nouns import first_of
+from ksched.common.power.options import WATTS_COLUMN
 from ksched.errors import PluginError, nearest
 from ksched.objects import Node
 from ksched.objects.own_cells import Cell as Cell
 from ksched.objects.own_cells import column_text as column_text
 from ksched.objects.own_cells import node_cell, object_cell
 from ksched.objects.own_cells import node_column_names as node_column_names
-from ksched.objects.wellknown import WATTS_COLUMN
 from ksched.tables.arrays import AnyArray
 from ksched.tables.shown import Shown
 from ksched.tables.unknown_names import is_reading_for_the_model, note_column, note_optional

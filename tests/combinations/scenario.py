@@ -11,7 +11,7 @@ from random import Random
 import pyarrow as pa
 import yaml
 
-from ksched.objects.wellknown import WATTS_COLUMN
+from ksched.common.power.options import WATTS_COLUMN
 from ksched.traces import Trace, write_trace
 from ksched.traces.build import table_of
 from ksched.traces.own_columns import name_of

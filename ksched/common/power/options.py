@@ -14,6 +14,8 @@ from pydantic import AfterValidator, Field, model_validator
 from ksched.common.nouns import did_you_mean
 from ksched.common.options import Options, located_class
 
+WATTS_COLUMN = "ksched.dev/watts"
+"""The column that an import adds to a job table with power: that of each pod, in watts."""
 HOURS = 24
 Watts = Annotated[float, Field(ge=0)]
 Curve = tuple[Watts, ...]

@@ -14,9 +14,9 @@ import pyarrow as pa
 
 from ksched.cluster.cluster import Cluster
 from ksched.common.import_options import undeclared_time
+from ksched.common.power.options import WATTS_COLUMN
 from ksched.errors import PluginError
 from ksched.objects import Pod
-from ksched.objects.wellknown import WATTS_COLUMN
 from ksched.runs.feature import RecordingFeature, Setup
 from ksched.runs.input_names import dropped_columns, pod_keys
 from ksched.runs.pod_rows import PodRowIndex

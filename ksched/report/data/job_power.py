@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 import pandas as pd
 
-from ksched.objects.wellknown import WATTS_COLUMN
+from ksched.common.power.options import WATTS_COLUMN
 from ksched.report.data.column_arrays import Arrays, columns_of
 from ksched.report.data.job_classes import Floats
 from ksched.report.data.own_columns import own_cells, stored_headers

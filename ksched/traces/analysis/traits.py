@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import numpy as np
 
+from ksched.common.power.options import WATTS_COLUMN
 from ksched.common.signals import CARBON, PRICE
-from ksched.objects.wellknown import POWER_ANNOTATIONS, REGION_LABEL, WATTS_COLUMN, ZONE_LABEL
+from ksched.objects.wellknown import POWER_ANNOTATIONS, REGION_LABEL, ZONE_LABEL
 from ksched.question import TraceTraits
 from ksched.traces.edit.jobs import together
 from ksched.traces.edit.rollouts import has_rollouts

@@ -8,8 +8,8 @@ import numpy as np
 import pandas as pd
 import pyarrow as pa
 
+from ksched.common.power.options import WATTS_COLUMN
 from ksched.errors import InputError
-from ksched.objects.wellknown import WATTS_COLUMN
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.joined_rows import JoinedRows
 from ksched.traces.jobs.node_power import WATTS_SUFFIX, in_watts

@@ -213,7 +213,7 @@ def unread_mips(
     if speeds.of_nodes is not None or speeds.matrix is not None:
         return
     header = _find(nodes, taken, "mips", _MIPS)
-    if header not in kept or not pa.types.is_floating(kept[header].type):
+    if header is None or header not in kept or not pa.types.is_floating(kept[header].type):
         return
     if len(kept[header].drop_null().unique()) > 1:
         text = f"nodes, {header}: changes no run time; {column_option('nodes.mips', header)} makes it their speed"

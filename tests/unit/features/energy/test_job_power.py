@@ -7,8 +7,8 @@ from typer.testing import CliRunner
 
 import ksched
 from ksched.cli.app import app
+from ksched.common.power.options import WATTS_COLUMN
 from ksched.errors import InputError
-from ksched.objects.wellknown import WATTS_COLUMN
 from ksched.traces import from_jobs
 from ksched.traces.own_columns import job_columns
 
