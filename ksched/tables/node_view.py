@@ -514,7 +514,7 @@ class NodeView:
         if row is not None:
             return self._table.requested[row][self._select]
         if self._counts_devices(resource):
-            return self.devices.count - self.devices.wholly_free
+            return np.asarray(self.devices.count - self.devices.wholly_free)
         return self._unknown(resource)
 
     def limits(self, resource: str) -> Int64Array:
