@@ -351,7 +351,8 @@ class NodeView:
         self.reads |= NODE | RESOURCES
         row = self._table.resources.get(resource)
         if row is not None:
-            return self._table.allocatable[row][self._select]
+            allocatable: Int64Array = self._table.allocatable[row][self._select]
+            return allocatable
         if self._counts_devices(resource):
             return self.devices.count
         return self._unknown(resource)
@@ -512,9 +513,10 @@ class NodeView:
         self.reads |= USAGE | RESOURCES
         row = self._table.resources.get(resource)
         if row is not None:
-            return self._table.requested[row][self._select]
+            requested: Int64Array = self._table.requested[row][self._select]
+            return requested
         if self._counts_devices(resource):
-            return np.asarray(self.devices.count - self.devices.wholly_free)
+            return self.devices.count - self.devices.wholly_free
         return self._unknown(resource)
 
     def limits(self, resource: str) -> Int64Array:

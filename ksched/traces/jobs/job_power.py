@@ -18,7 +18,7 @@ from ksched.traces.own_columns import name_of
 from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.header_words import has_term
 from ksched.traces.table_reader.usual_columns import Taken, assign, match_header, rival_columns
-from ksched.traces.table_reader.vocabulary import MEANINGS, UNITS
+from ksched.traces.table_reader.vocabulary import MEANINGS
 
 _POWER = MEANINGS["power"]
 
@@ -62,12 +62,16 @@ def join_power(rows: TableRows, taken: Mapping[str, Taken], joined: JoinedRows, 
     column = taken.get("power")
     if column is None:
         return
+    values = _watts(rows, column)
+    unit: str | None = "w"
+    if not matches(rows.text(column.column), WATTS_SUFFIX).any():  # `column()` gives it in the header's unit
+        values = rows.numbers(column.column)
+        unit = column.unit
     is_joined = joined.job >= 0
-    samples = pd.Series(_watts(rows, column)[is_joined])
+    samples = pd.Series(values[is_joined])
     means = samples.groupby([joined.job[is_joined], series[is_joined]]).mean()
     sums = means.groupby(level=0).sum(min_count=1)
-    unit = column.unit or "w"
-    joined.put("power", sums.to_numpy() / UNITS["power"][unit], column.column, unit)
+    joined.put("power", sums.to_numpy(), column.column, unit)
 
 
 def with_power(pods: pa.Table, jobs: JobRows) -> pa.Table:
