@@ -519,7 +519,7 @@ class ReadsATypo(Scores):
 
 class ReadsOtherNames(Scores):
     def score(self, cycle, pod, nodes):
-        return 50 * (nodes.label("disktpye") == "ssd") + np.clip(nodes.free("gpus"), 0, 50)
+        return 50 * (nodes.label("disktpye") == "ssd") + np.clip(nodes.free("amd.com/gpu"), 0, 50)
 
 
 @pytest.mark.slow
@@ -533,7 +533,7 @@ def test_a_name_that_other_clusters_may_have_is_only_warned_of():
     check_plugin(ReadsOtherNames)
     label, resource = plugin_warnings(plugin_checks(ReadsOtherNames))
     assert 'label "disktpye"; did you mean "disktype"?' in label
-    assert 'resource "gpus"; did you mean "gpu"' in resource
+    assert 'resource "amd.com/gpu"; did you mean "gpu"' in resource
 
 
 class WantsFullNodes(Scores):
