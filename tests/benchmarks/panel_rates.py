@@ -41,8 +41,8 @@ def compare(seed):
     jobs = jobs.assign(mem_gb=draw.integers(1, 17, count))
     nodes = pd.DataFrame({"name": list("abcdef"), "cpu": [8, 16] * 3, "mem_gb": [32, 32, 64] * 2})
     keys = {"defaults": "auto", "metrics": [luck], "primary": ["luck"]}
-    (finding,) = ksched.evaluate(Fullest, jobs, nodes=nodes, jobs=1, progress=False, **keys).answer.findings
-    return finding.result.verdict, (finding.rival or finding.result).verdict
+    matchups = ksched.evaluate(Fullest, jobs, nodes=nodes, jobs=1, progress=False, **keys).answer.matchups
+    return matchups[0].result.verdict, matchups[-1].result.verdict
 
 
 def main(first=0, end=200):

@@ -16,10 +16,10 @@ import numpy as np
 import pandas as pd
 
 import ksched
-from ksched.common.significance import SIGNIFICANT
 from ksched.experiments.study.first_replays import why_periods_fail
-from ksched.report.analysis.comparison import pairs_and_estimates
+from ksched.report.analysis.comparison import estimates_of
 from ksched.report.metrics.registry import all_metrics
+from tests.benchmarks.separate_period_rates import has_verdict
 from tests.benchmarks.verdict_rates import REPLAY, Heads, Tails, job_table
 
 PERIOD_METRICS = [name for name, metric in all_metrics().items() if metric.tested_by == "periods"]
@@ -44,11 +44,10 @@ def verdicts(trace, replicates):
     with tempfile.TemporaryDirectory() as folder:
         ksched.evaluate(policies, trace, output=folder, **options)
         results = ksched.open_results(folder)
-        _, estimates = pairs_and_estimates(results, {name: all_metrics()[name] for name in PERIOD_METRICS})
-        by_metric = {key[2]: estimate for key, estimate in estimates.items()}
+        by_metric = {name: one for name in PERIOD_METRICS for one in estimates_of(results, all_metrics()[name])}
         if not by_metric["job_wait_mean"].found.difference:
             return None
-        row = {name: each.typical.p < SIGNIFICANT and not each.objection for name, each in by_metric.items()}
+        row = {name: has_verdict(each) for name, each in by_metric.items()}
         return row | {"obstacle": why_periods_fail(results) if "periods" in replicates else ""}
 
 

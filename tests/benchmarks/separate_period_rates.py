@@ -30,11 +30,15 @@ import numpy as np
 import pandas as pd
 
 import ksched
-from ksched.common.significance import SIGNIFICANT
 from ksched.framework import BestOnlyNormalizer
 from ksched.report.analysis.collection import collect
-from ksched.report.analysis.estimates import estimate, pair_values
+from ksched.report.analysis.decision import Family, decide
+from ksched.report.analysis.estimates import Estimator
 from ksched.report.analysis.grid import Grid
+from ksched.report.analysis.judge import Eligibility
+from ksched.report.analysis.limits import NO_LIMITS
+from ksched.report.analysis.measures import Records
+from ksched.report.analysis.reasons import Reason
 from ksched.report.metrics.registry import all_metrics
 from ksched.traces.analysis.load import requests
 from ksched.traces.edit import TraceEdits, edit_trace
@@ -155,18 +159,20 @@ class Replays:
         """Yield the name and estimate of each metric that differs, from the replicates at some positions."""
         grid = Grid(self.results, {"policy": baseline})
         [workload] = grid.workloads
-        cells = [(workload, pair, policy) for pair, _ in grid.of(workload)]
+        seeds = np.array([seed for seed, _ in grid.of(workload)])[positions].tolist()
+        grid.pairs[workload] = {seed: grid.pairs[workload][seed] for seed in seeds}
+        estimator = Estimator(grid, self.collected, METRICS)
         for name in metrics:
-            for part in self.collected.values[cells[0]][name]:
-                pairs = np.array([pair_values(self.collected, METRICS[name], part, cell, baseline) for cell in cells])
-                key = (policy, workload, name, part)
-                change = estimate(grid, self.collected, METRICS[name], key, *pairs[positions].T)
-                if change.found.n and change.found.difference:
+            for part in self.collected.values[workload, seeds[0], policy][name]:
+                change = estimator.estimate((policy, baseline), workload, (name, part))
+                if change and change.found.difference:
                     yield f"{name}.{part}".removesuffix("."), change
 
 
 def has_verdict(change):
-    return change.typical.p < SIGNIFICANT and not change.objection
+    return (
+        decide(change, Family([change]), Eligibility(Records(), NO_LIMITS, change.other)).reason is Reason.SIGNIFICANT
+    )
 
 
 def errors(options):
@@ -216,7 +222,7 @@ def power(options):
         changes = []
         for replays, positions in tests:
             changes += dict(replays.estimates(policy, "MostAllocated", ["nodes_in_use_mean"], positions)).values()
-        mean = np.mean([change.relative[0] for change in changes])
+        mean = np.mean([change.change.size for change in changes])
         tested = np.mean([change.typical.estimate for change in changes])
         verdicts = sum(map(has_verdict, changes))
         print(f"{policy}: {mean:+.1f}% nodes in use, {tested:+.1f}% in the test; {verdicts} verdicts of {len(tests)}")

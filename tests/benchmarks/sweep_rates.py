@@ -18,9 +18,9 @@ import ksched
 from ksched.common.significance import SIGNIFICANT
 from ksched.framework import BestOnlyNormalizer
 from ksched.report.analysis.collection import collect
-from ksched.report.analysis.estimates import estimate
+from ksched.report.analysis.estimates import of_replicates
 from ksched.report.analysis.grid import Grid
-from ksched.report.analysis.variants import PairedTest, corrected_p
+from ksched.report.analysis.variants import corrected_p
 from ksched.report.metrics.registry import all_metrics
 from tests.benchmarks.separate_period_rates import has_verdict
 from tests.benchmarks.verdict_rates import job_table
@@ -77,23 +77,20 @@ class Pool:
     def sweep(self, values, baseline, variants):
         """Return which outcomes one sweep has."""
         estimates = {}
-        tests = {}
         for name in [*variants, *BETTER]:
-            pairs = values[[name, baseline]]
-            key = (name, self.workload, self.metric.name, "")
-            estimates[name] = estimate(self.grid, self.collected, self.metric, key, *pairs.values.T)
-            tests[name] = PairedTest(estimates[name].typical, pairs)
+            pairs = dict(enumerate(zip(values[name], values[baseline], strict=True)))
+            estimates[name] = of_replicates((name, baseline), self.workload, self.metric, "", pairs)
         winners = {name for name, change in estimates.items() if has_verdict(change) and change.found.difference < 0}
 
         def outcomes(label, swept, counted):
-            p_values = corrected_p(self.metric, {name: tests[name] for name in swept})
+            p_values = corrected_p([estimates[name] for name in swept])
             named = [name for name in counted if name in winners]
-            is_kept = any(p_values.get(name, 0) < SIGNIFICANT for name in named)
+            is_kept = any(p_values.get((name, baseline), 0) < SIGNIFICANT for name in named)
             return {f"{label}, uncorrected": bool(named), f"{label}, corrected": is_kept}
 
         row = outcomes("false winner", variants, variants)
         for name in BETTER:
-            row[f"{name}: change"] = estimates[name].relative[0] / 100
+            row[f"{name}: change"] = estimates[name].change.size / 100
             row |= outcomes(f"{name}: wins", [name, *variants[1:]], [name])
         return row
 

@@ -42,7 +42,8 @@ def decide(estimate: Estimate, family: Family | None, eligibility: Eligibility) 
     verdict = Verdict("undecided", Reason.CHANCE, _bar(estimate, eligibility, with_limits=family is not None))
     if family is not None:
         verdict = _corrected(verdict, estimate, family)
-    if not estimate.found.difference and estimate.obstacle in WITHOUT_SPREAD:
+    differs = estimate.found.difference or any(cell.found.difference for cell in estimate.cells)
+    if not differs and estimate.obstacle in WITHOUT_SPREAD:
         return replace(verdict, name="equal", reason=Reason.TIED)
     if family is not None and verdict.bar is not None and verdict.bar.is_mutual:
         return replace(verdict, name=INCOMPARABLE, reason=Reason.BARRED)

@@ -92,9 +92,10 @@ def _power_model(comparison: Comparison) -> PowerModel | None:
 
 def idle_power(comparison: Comparison, rows: Sequence[MetricColumn]) -> IdlePower | None:
     """Say for which time some ``rows`` count the power of empty nodes; None if none of them has that power."""
-    if not any(row.metric in WITH_IDLE_POWER for row in rows):
+    runs = _first_runs(comparison)
+    if not runs or not any(row.metric in WITH_IDLE_POWER for row in rows):
         return None
-    tables = comparison.tables(next(_all_runs(comparison)))
+    tables = comparison.tables(runs[0])
     options = energy_options(tables)
     if options is None or options.switch_off_empty:
         return IdlePower.NEVER

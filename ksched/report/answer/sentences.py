@@ -302,7 +302,9 @@ def _cells(answer: Answer, result: Difference) -> Iterator[str]:
             position = "higher" if opposite[0].is_higher else "lower"
         opposite.sort(key=lambda cell: -abs(cell.change.size))
         texts = [f"{answer.workloads[cell.workload]} ({_change(cell)})" for cell in opposite]
-        yield f"It is {position} on {first_of(texts, _MAX_NAMED)}."
+        if len(texts) > _MAX_NAMED + 1:
+            texts[_MAX_NAMED:] = [f"{len(texts) - _MAX_NAMED} more"]
+        yield f"It is {position} on {listed(texts)}."
 
 
 def _changes(cells: Sequence[Difference]) -> list[Change]:

@@ -81,12 +81,12 @@ def _fixed_nodes(replay: RunTables) -> pd.DataFrame:
     return nodes[_PROPERTIES].assign(begin=nodes["t_add_us"].fillna(0), end=ends, kept_until=ends)
 
 
-def is_in_minimum(replay: RunTables, groups: pd.Series[str]) -> pd.Series[bool]:
-    """Mark as many of each group's first machines as its minimum. Without an autoscaler, that is all of them."""
+def is_in_minimum(replay: RunTables, costs: pd.DataFrame) -> pd.Series[bool]:
+    """Mark as many of each group's first machines as its minimum; without an autoscaler, all that never leave."""
     options = autoscaling_of(replay.run.config)
-    names = groups.astype(str)
+    names = costs["group"].astype(str)
     if not (options.get("scaler") or options.get("recorded")):
-        return names.notna()
+        return (costs["t_from_us"] == 0) & (costs["t_to_us"] >= replay.run.t_end_us)
     minima = {name: group.get("min", 0) for name, group in options.get("groups", {}).items()}
     if (derived := replay.optional("recorded_groups")) is not None:
         minima |= dict(zip(derived["group"].tolist(), derived["min"].tolist(), strict=True))
@@ -104,7 +104,7 @@ def leaving_machines(replay: RunTables) -> pd.Series[str]:
     busy = busy_intervals(replay)
     is_busy = final["node"].isin(replay.nodes["node"].take(busy["row"][busy["end"] > replay.run.t_end_us]))
     idle_last = pd.concat([final[is_busy], final[~is_busy]])
-    stays = is_in_minimum(replay, idle_last["group"]) | is_busy
+    stays = is_in_minimum(replay, idle_last) | is_busy
     return final["node"][~stays]
 
 
@@ -126,7 +126,7 @@ def provisioned(replay: RunTables) -> pd.DataFrame | None:
     ends = costs["t_to_us"].mask(stays, last_us)
     times = {"begin": costs["t_from_us"].to_numpy(), "end": ends.to_numpy()}
     # The first machines of a minimum stand for their replacements too.
-    times["kept_until"] = np.where(is_in_minimum(replay, costs["group"]), last_us, times["begin"])
+    times["kept_until"] = np.where(is_in_minimum(replay, costs), last_us, times["begin"])
     bought = bought.assign(price=costs["price_per_hour"].to_numpy(), **times)
     return pd.concat([own, bought], ignore_index=True) if len(own) else bought
 

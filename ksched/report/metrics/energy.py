@@ -74,7 +74,7 @@ def _of_kept_nodes(run: RunTables, intervals: pd.DataFrame) -> pd.DataFrame:
     if costs is None:
         return intervals
     is_bought = intervals["node"].isin(costs["node"])
-    is_kept = intervals["node"].isin(costs["node"][is_in_minimum(run.replay, costs["group"])])
+    is_kept = intervals["node"].isin(costs["node"][is_in_minimum(run.replay, costs)])
     minimum = intervals[is_kept].drop_duplicates("node").assign(end=np.inf)
     return pd.concat([intervals[~is_bought], minimum])
 

@@ -11,7 +11,7 @@ import pandas as pd
 from ksched.experiments import make_plan, run_plan
 from ksched.experiments.inline import Inputs
 from ksched.report import all_metrics
-from ksched.report.analysis.comparison import pairs_and_estimates
+from ksched.report.analysis.comparison import estimates_of
 from ksched.traces import from_jobs
 
 FILE = Path(__file__).with_name("window_policies.py")
@@ -38,8 +38,8 @@ def check(seed, folder):
         axes = {"policy": {label: inputs.policy(one) for label, one in policies.items()}}
         plan = make_plan(inputs.experiment({"name": name, "axes": axes, "trace": fragment}, "test"))
         results = run_plan(plan, folder / name, jobs=1, progress=False, find_divergences=False).results
-        estimates = pairs_and_estimates(results, {metric: all_metrics()[metric] for metric in METRICS})[1]
-        found.append({key[2:]: estimate.found for key, estimate in estimates.items()})
+        estimates = [estimate for metric in METRICS for estimate in estimates_of(results, all_metrics()[metric])]
+        found.append({(estimate.metric.name, estimate.part): estimate.found for estimate in estimates})
     windows, whole = found
     assert windows.keys() == whole.keys()
     for key, one in windows.items():

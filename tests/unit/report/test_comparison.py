@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import math
 import shutil
+from dataclasses import replace
 from pathlib import Path
 
 import numpy as np
@@ -14,11 +15,17 @@ import pytest
 from ksched.errors import InputError
 from ksched.report import Comparison, RunTables, compare, metric, open_results
 from ksched.report import statistics as s
-from ksched.report.analysis.comparison import _correct, _shape
+from ksched.report.analysis.decision import Family, decide
+from ksched.report.analysis.estimates import of_replicates
+from ksched.report.analysis.judge import Eligibility
+from ksched.report.analysis.limits import NO_LIMITS
+from ksched.report.analysis.measures import Records
 from ksched.report.answer import validity
 from ksched.report.answer.columns import headline_columns
 from ksched.report.data.column_arrays import ColumnArrays
 from ksched.report.data.results import find_replicas
+from ksched.report.metrics.registry import all_metrics
+from ksched.report.statistics.signed_ranks import TypicalChange
 from tests.unit.messages import Mentions, pattern
 
 from .fabricated import Effect, Plan, fabricate
@@ -125,15 +132,19 @@ FAMILY = [
 
 
 def test_holm_runs_over_a_family_and_counts_restatements_once() -> None:
-    rows = [
-        {"shape": _shape(d), "p_typical": p, "can_reject": len(d) > 1 and all(d), "diff": sum(d)}
-        | {"better": "none", "family": "primary", "obstacle": None, "objection": None, "p_variants": math.nan}
-        for _, d, p, _ in FAMILY
-    ]
-    beside = {"shape": (1.0,), "p_typical": 1e-9, "diff": 1.0, "note": "", "better": "lower", "family": "secondary"}
-    _correct([*rows, beside])
-    assert (math.isnan(beside["p_holm"]), beside["verdict"]) == (True, "exploratory")
-    assert [row["p_holm"] for row in rows] == pytest.approx([row[3] for row in FAMILY], nan_ok=True)
+    estimates = []
+    for _, differences, p, _ in FAMILY:
+        pairs = {str(seed): (difference, 0.0) for seed, difference in enumerate(differences)}
+        typical = TypicalChange(p=p, smallest_p=0.001 if len(differences) > 1 and all(differences) else 1.0)
+        estimates.append(
+            replace(of_replicates(("a", "b"), "", all_metrics()["nodes_used"], "", pairs), typical=typical)
+        )
+    eligibility = Eligibility(Records(), NO_LIMITS, "b")
+
+    beside = decide(estimates[0], None, eligibility)
+    assert (math.isnan(beside.p_holm), beside.name) == (True, "exploratory")
+    corrected = [decide(estimate, Family(estimates), eligibility).p_holm for estimate in estimates]
+    assert corrected == pytest.approx([row[3] for row in FAMILY], nan_ok=True)
 
 
 @pytest.mark.slow

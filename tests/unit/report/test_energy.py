@@ -10,7 +10,7 @@ import pytest
 from ksched.common.power import EnergyOptions, NodePower
 from ksched.report.analysis.power_model import power_model
 from ksched.report.answer.sentences import power_sentences
-from ksched.report.data.power import hourly_rate
+from ksched.report.data.power import rate_of
 from ksched.report.metrics.energy import final_watts, kilowatt_hours
 
 from .fabricated import small_run
@@ -23,11 +23,13 @@ def run(pods: list[dict[str, Any]], hours: int = 2, **node: Any) -> Any:
         "node": "n", "t_add_us": 0, "t_remove_us": None, "cpu_milli": 10_000, "gpu_count": 2, "gpu_model": "T4",
         "final_cpu_milli": 5000, "final_gpu_milli": 500, "final_pods": 1,
     }  # fmt: skip
-    return small_run([{"node": "n"} | pod for pod in pods], [nodes | node], end_us=hours * HOUR)
+    tables = small_run([{"node": "n"} | pod for pod in pods], [nodes | node], end_us=hours * HOUR)
+    tables.run = replace(tables.run, config={**tables.run.config, "replay": {"horizon": hours * HOUR * 1000}})
+    return tables
 
 
 def options(**written: Any) -> EnergyOptions:
-    return EnergyOptions.model_validate({"machines": {"*": [100, 200]}, **written})
+    return EnergyOptions.model_validate({"machines": {"*": [100, 200]}, "switch_off_empty": False, **written})
 
 
 def test_idle_and_busy_hours_add_up() -> None:
@@ -47,13 +49,15 @@ def test_a_node_draws_only_while_it_is_there() -> None:
 
 def test_rates_by_the_hour_weigh_each_hour_and_begin_again_after_a_day() -> None:
     day = run([], hours=25)
-    prices = hourly_rate(day.run, (1.0, 3.0, *[0.0] * 22))
+    prices = rate_of(day, options(price=[1.0, 3.0, *[0.0] * 22]), "price")
     assert kilowatt_hours(day, options(), prices) == pytest.approx((1 + 3 + 1) * 0.12)
 
 
 def test_overhead_multiplies_everything() -> None:
     assert kilowatt_hours(run([]), options(overhead=1.5)) == pytest.approx(1.5 * 0.24)
-    assert final_watts(run([]), options(overhead=1.5)) == pytest.approx(1.5 * (150 + 20 + 0.5 * 60))
+    assert final_watts(run([{"cpu_milli": 5000, "gpu_milli": 500}]), options(overhead=1.5)) == pytest.approx(
+        1.5 * (150 + 20 + 0.5 * 60)
+    )
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,9 @@ from dataclasses import replace
 
 import numpy as np
 import pytest
-from ksched.report.answer.grid_estimates import GridEstimates, overall_table
+
+from ksched.report.answer.differences import between
+from ksched.report.answer.matchups import overall_table
 
 from .invented import invented
 
@@ -26,7 +28,7 @@ def grid(factors, growth=10.0, **options):
 
 
 def overall(comparison, policy="mine"):
-    return GridEstimates(comparison, comparison.answer.column).result((policy, "base")).difference
+    return between(comparison, policy, "base", "", comparison.answer.column)
 
 
 def test_the_estimate_is_the_change_between_the_plain_means():
@@ -49,10 +51,10 @@ def test_a_further_win_never_turns_a_gain_into_a_loss(seed):
 def test_a_mean_that_most_cells_contradict_depends_on_them():
     comparison = grid({"mine": np.outer([0.5, 0.8, 1.25], np.linspace(0.99, 1.01, SEEDS))}, focus=["mine"])
     (result,) = comparison.answer.grid_results
-    assert (result.difference.verdict, result.depends_on) == ("undecided", ("load",))
+    assert (result.result.verdict, result.depends_on) == ("undecided", ("load",))
     assert re.match(
-        r"It depends on the load: over all 3 settings, mine has 20% higher mean job wait than base \(.*\), "
-        r"but a lower value on cell 0 and cell 1\.",
+        r"mine has 20% higher mean job wait than base over all 3 settings \(.*\), but it depends on the load\. "
+        r".* It is ahead on cell 0 \(−49.9%\) and cell 1 \(−19.9%\)\.",
         str(comparison.answer),
     )
     row = overall_table(comparison.answer.grid_results).iloc[0]
@@ -64,19 +66,22 @@ def test_one_of_two_cells_withholds_a_verdict_unless_it_is_noise(small_cell, ver
     assert overall(grid({"mine": np.array([small_cell, np.linspace(0.5, 0.6, SEEDS)])})).verdict == verdict
 
 
-def test_a_loss_to_one_of_three_rivals_in_all_six_replicates_says_how_many_it_needs():
+def test_six_replicates_suffice_for_a_loss_to_the_best_of_three_rivals():
     base = np.linspace(10, 20, 6)
     factors = {"base": 1.0, "first": np.linspace(0.4, 0.5, 6), "second": 0.9, "third": 0.95, "mine": 0.8}
     summary = str(invented({name: {METRIC: base * own} for name, own in factors.items()}, focus=["mine"]).answer)
-    assert summary.startswith("Too few replicates for a verdict (6; 3 tests need 7): mine has ")
-    assert "not significant" not in summary.lower()
+    assert [line.split(":")[0] for line in summary.splitlines()[:2]] == [
+        "mine is better than base",
+        "mine is worse than first",
+    ]
 
 
 def test_ties_that_leave_too_few_replicates_are_named():
     base = np.linspace(10, 20, SEEDS)
     own = base * np.array([0.5, 0.6, 0.7, 0.8, 0.9, 1, 1, 1])
     summary = str(invented({"base": {METRIC: base}, "mine": {METRIC: own}}, focus=["mine"]).answer)
-    assert summary.startswith("Too many ties for a verdict (5 replicates differ; it needs 6)")
+    assert summary.splitlines()[0].endswith("which may be chance.")
+    assert "in 5 of 8 seeds, and equal in 3. A verdict needs 6 seeds that differ; against base, there are 5." in summary
 
 
 def test_a_gain_that_no_cell_shows_is_found_over_the_grid():
@@ -84,22 +89,22 @@ def test_a_gain_that_no_cell_shows_is_found_over_the_grid():
     pattern = np.tile([[0.8, 1.1], [1.1, 0.8]], (2, SEEDS // 2)) * np.linspace(0.99, 1.01, SEEDS)
     comparison = grid({"mine": pattern}, growth=1)
     (result,) = comparison.answer.grid_results
-    assert {cell.verdict for cell in result.cells} == {"undecided"}
-    assert result.difference.verdict == "better"
-    assert (result.difference.evidence.wins, result.difference.evidence.replicates) == (SEEDS, SEEDS)
+    assert {cell.verdict for cell in result.result.cells} == {"undecided"}
+    assert result.result.verdict == "better"
+    assert result.result.counts == (SEEDS, 0, 0)
 
 
 def test_cells_that_repeat_their_seeds_add_no_evidence():
     by_seed = [0.7, 0.8, 0.9, 0.75, 0.85, 1.3, 1.2, 1.1]
     few, many = (overall(grid({"mine": np.tile(by_seed, (cells, 1))})) for cells in (2, 8))
     assert many.verdict == "undecided"
-    assert many.evidence.p_holm == pytest.approx(few.evidence.p_holm)
+    assert many.decision.p_holm == pytest.approx(few.decision.p_holm)
 
 
 def test_the_leaders_are_those_that_no_paired_test_puts_behind_the_best():
     noise = np.exp(np.random.default_rng(1).normal(0, 0.02, (3, 4, SEEDS)))
     comparison = grid({"first": 0.6 * noise[0], "second": 0.6 * noise[1], "third": 0.9 * noise[2]})
-    assert set(GridEstimates(comparison, comparison.answer.column).leading()) == {"first", "second"}
+    assert set(comparison.answer.leading) == {"first", "second"}
 
 
 def test_a_significant_lead_that_depends_on_the_cell_is_not_called_a_tie():
@@ -119,7 +124,7 @@ def test_gains_and_losses_that_cancel_out_depend_on_the_cell(changes):
     base = np.arange(10.0, 10 + SEEDS)
     cells = [{"base": {METRIC: base}, "mine": {METRIC: base + change}} for change in changes]
     comparison = invented(dict(zip("abc", cells, strict=True)), focus=["mine"])
-    assert str(comparison.answer).startswith("It depends on the load: over all 3 settings, mine has the same mean")
+    assert re.match(r"mine has the same mean job wait as base .*, but it depends on the load", str(comparison.answer))
 
 
 @pytest.mark.parametrize("is_study", [True, False])
@@ -146,36 +151,39 @@ def summary_of(waits, makespans):
     return str(invented(values, primary=[METRIC], focus=["mine"]).answer)
 
 
-def test_a_trade_off_is_not_also_the_largest_gain():
+def test_a_regression_is_not_also_the_largest_gain():
     summary = summary_of(waits=[1.2, 1.2], makespans=[0.8, 1.1])
-    assert "higher makespan on cell 1" in summary and "largest gain" not in summary
+    assert "Also worse than base: 10% higher makespan on cell 1" in summary and "largest gain" not in summary
 
 
 def test_the_overall_result_decides_whether_a_gain_is_named():
     assert "largest gain" not in summary_of(waits=[0.5, 1.1], makespans=[0.9, 0.9])
     summary = summary_of(waits=[0.9, 1.5], makespans=[0.5, 0.9])
-    assert re.search(r"largest gain of mine is lower makespan \(.*\) on cell 0", summary)
+    assert "largest gain of mine is 30% lower makespan" in summary
 
 
-def test_two_sentences_in_a_row_do_not_begin_with_the_same_caveat():
+def test_a_regression_counts_every_setting_in_which_the_table_shows_a_loss():
+    summary = summary_of(waits=[0.5] * 5, makespans=[1.001, 1.002, 1.4, 1.02, 0.9])
+    assert "Also worse than base: up to 40% higher makespan on 4 of 5 settings." in summary
+    assert "Also worse" not in summary_of(waits=[0.5] * 3, makespans=[1.001, 1.009, 0.9])
+
+
+def test_each_opponent_has_one_line_in_a_fixed_order():
     base = np.linspace(10, 20, SEEDS)
-    factors = {"base": 1.0, "rival": np.tile([0.7, 1.2], SEEDS // 2), "mine": np.tile([1.2, 0.6], SEEDS // 2)}
+    factors = {"base": 1.0, "weak": 0.9, "strong": np.tile([0.4, 0.6], SEEDS // 2), "default": 1.5, "mine": 0.5}
     summary = str(invented({name: {METRIC: base * own} for name, own in factors.items()}, focus=["mine"]).answer)
-    assert re.match(
-        r"Not significant: mine [^:]* than rival [^:]*\nAlso not significant: mine [^:]* than base", summary
-    )
+    lines = summary.splitlines()
+    assert lines[0].startswith("mine is better than base: 50% lower mean job wait (7.5 s against 15.0 s; 95% CI")
+    assert lines[1].startswith("mine is better than default: 67% lower mean job wait (7.5 s against 22.5 s; 95% CI")
+    assert re.fullmatch(r"mine has .* than strong \(7\.50? s against .*\), which may be chance\.", lines[2])
+    assert "weak" not in summary
 
 
 def test_the_summary_says_where_the_panel_was_ranked():
     answer = grid({"mine": np.full((2, SEEDS), 0.5)}, focus=["mine"]).answer
-    assert "than base, the best of 7 built-in" in str(replace(answer, best_built_in="base", panel_size=7))
+    assert "base is the best of 7 built-in" in str(replace(answer, best_built_in="base", panel_size=7))
     assert "were ranked on load 1 only" in str(replace(answer, panel_size=7, panel_cell="load 1"))
     assert "a and b tie for the first place" in str(replace(answer, panel_size=7, panel_ties=("a", "b")))
-
-
-def test_a_caveat_that_ends_the_cells_is_not_repeated_word_for_word():
-    factors = {"rival": np.tile([0.7, 1.2], (2, SEEDS // 2)), "mine": np.tile([1.2, 0.6], (2, SEEDS // 2))}
-    assert "not significant.\nAlso not significant: overall" in str(grid(factors, focus=["mine"]).answer)
 
 
 @pytest.mark.slow

@@ -16,7 +16,6 @@ from .invented import invented, record, table
 METRICS = all_metrics()
 BASE = {
     "slowdown_mean": 2,
-    "work_in_period": 50,
     "preferences_met": 90,
     "untolerated_taints": 10,
     "job_wait_mean": 80,
@@ -43,7 +42,6 @@ def key_of(*arguments, **keys):
     ("metric", "allowed", "beyond", "gains"),
     [
         ("slowdown_mean", 2.1, 2.11, {"energy", "nodes_in_use_mean", "imbalance_mean"}),
-        ("work_in_period", 47.5, 47.4, {"nodes_in_use_mean", "imbalance_mean"}),
         ("preferences_met", 85, 84.9, {"energy", "nodes_in_use_mean", "imbalance_mean", "job_wait_mean"}),
         ("untolerated_taints", 15, 15.1, {"energy", "nodes_in_use_mean", "imbalance_mean", "job_wait_mean"}),
     ],
@@ -78,12 +76,10 @@ def test_a_stated_limit_replaces_the_default_of_its_metric_alone(keys):
     assert key_of({"preferences_met": 50, "slowdown_mean": 3}, **keys) == "risk_limits.slowdown_mean"
 
 
-@pytest.mark.parametrize(
-    ("slowdown", "key"),
-    [(None, None), ("20%", None), ("10%", "risk_limits.work_in_period"), (20, "risk_limits.work_in_period")],
-)
-def test_allowing_slowdown_allows_as_much_less_work_in_the_period(slowdown, key):
-    assert key_of({"work_in_period": 41}, "nodes_in_use_mean", risk_limits={"slowdown_mean": slowdown}) == key
+@pytest.mark.parametrize("gain", ["preferences_met", "untolerated_taints"])
+def test_waiting_cannot_buy_preferences(gain):
+    assert key_of({"slowdown_mean": 2.11}, gain) == "risk_limits.slowdown_mean"
+    assert key_of({"slowdown_mean": 2.1}, gain) is None
 
 
 def test_a_bound_holds_whatever_the_other_policy_has():
@@ -244,16 +240,22 @@ def test_a_third_policy_changes_no_verdict(third):
 
 def test_limits_do_not_choose_the_rival():
     comparison = study(mine={"energy": 77}, fast={"energy": 90}, slow={"energy": 60, "slowdown_mean": 2})
-    rival = comparison.answer.findings[0].rival
-    assert (rival.other, rival.verdict, rival.bar.policy) == ("slow", "trade-off", "slow")
+    rival = comparison.answer.matchups[-1].result
+    assert (rival.other, rival.verdict, rival.decision.bar.policy) == ("slow", "trade-off", "slow")
     assert "but slow breaks the limit on mean slowdown" in str(comparison.answer)
 
 
 def test_only_a_loss_to_the_best_rival_is_corrected_for_their_number():
     rivals = {f"rival{number}": {"energy": 90 + number} for number in range(7)}
-    ahead, behind = (study(mine={"energy": energy}, **rivals).answer.findings[0].rival for energy in (77, 95))
-    assert (ahead.verdict, ahead.evidence.tests) == ("better", 1)
-    assert (behind.verdict, behind.evidence.tests) == ("undecided", 7)
+    ahead, behind = (study(mine={"energy": energy}, **rivals).answer.matchups[-1].result for energy in (77, 95))
+    assert (ahead.verdict, ahead.decision.variants) == ("better", 1)
+    assert behind.decision.variants == 7 and behind.decision.p_variants >= behind.typical.p
+
+
+def test_the_only_policy_that_meets_the_users_limits_is_named_first():
+    policies = {"mine": {"energy": 77, "job_wait_mean": 10}, "other": {"energy": 70, "job_wait_mean": 90}}
+    assert str(study(**policies, limits={"job_wait_mean": 20}).answer).startswith("Only mine meets your limits.")
+    assert "meets your limits" not in str(study(**policies, limits={"job_wait_mean": 200}).answer)
 
 
 def test_the_best_of_several_respects_a_bound():

@@ -10,7 +10,7 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.report import all_metrics, compare, open_results
-from ksched.report.analysis.comparison import pairs_and_estimates
+from ksched.report.analysis.comparison import compare
 from ksched.report.analysis.precision import judge, parse_target
 from ksched.report.answer import validity
 from ksched.report.statistics.signed_ranks import typical_change
@@ -68,7 +68,7 @@ def test_a_wrong_target_is_one_message(text: str, message: str) -> None:
 def widths(directory: Path, count: int) -> dict[str, float]:
     """Policy -> width of the interval of its typical change over the first seeds, in scheduled pods."""
     results = open_results(directory).of_seeds(SEEDS[:count])
-    pairs, _ = pairs_and_estimates(results, {"scheduled_pods": all_metrics()["scheduled_pods"]})
+    pairs = compare(results).pairs.query("metric == 'scheduled_pods'")
     found = {str(p): typical_change(g["value"], g["baseline"]) for p, g in pairs.groupby("policy")}
     return {policy: (one.high - one.low) / 100 * pairs["baseline"].mean() for policy, one in found.items()}
 

@@ -10,8 +10,6 @@ from ksched.report.analysis.collection import _overlap
 from ksched.report.analysis.diagnosis import WorkloadProfile, workload_profile
 from ksched.report.analysis.primary import chosen_metrics
 from ksched.report.analysis.work import Work
-from ksched.report.answer.differences import from_baseline
-from ksched.report.answer.sentences import _counted_costs
 from ksched.report.answer.service_sentences import _LOSSES, no_loss
 from ksched.report.answer.validity import _unused_options
 from ksched.report.data.column_arrays import ColumnArrays
@@ -111,20 +109,6 @@ def test_one_assumed_unit_is_explained(option):
 def test_only_a_stream_of_arrivals_has_an_offered_load(span_s, is_batch, term):
     batch = WorkloadProfile(1, 1, 1, 0, {"cpu": 0.5}, 0, None, True)
     assert term in _load([batch, batch._replace(span_s=span_s, is_batch=is_batch)], "default")
-
-
-@pytest.mark.parametrize("on_both", [False, True])
-def test_regressions_that_miss_a_workload_are_said_to_omit_small_changes(on_both):
-    metrics = [WAIT, "makespan"]
-    values = {"default": dict.fromkeys(metrics, BASE), "mine": dict.fromkeys(metrics, WORSE)}
-    comparison = invented({"a": values, "b": values})
-    column = comparison.answer.column
-    cells = [("a", WAIT), ("b", WAIT), ("a", "makespan"), ("b", "makespan")][: 3 + on_both]
-    costs = [
-        from_baseline(comparison, "mine", name, SimpleNamespace(metric=metric, part=column.part))
-        for name, metric in cells
-    ]
-    assert ("not counting small changes" in _counted_costs(comparison.answer, costs)) != on_both
 
 
 def test_one_value_over_fewer_replicates_needs_its_legend():

@@ -13,7 +13,8 @@ import pytest
 
 from ksched.report import Comparison, all_metrics, compare, open_results
 from ksched.report.analysis.diagnosis import STILL_COMPARED, Fingerprint, seed_variation
-from ksched.report.analysis.difference import Difference, MetricColumn
+from ksched.report.analysis.difference import MetricColumn
+from ksched.report.analysis.estimates import of_replicates
 from ksched.report.answer import validity
 from ksched.report.answer.columns import answer_column
 from ksched.report.answer.leaders import ranks
@@ -71,7 +72,7 @@ CHANGES = [
 @pytest.mark.parametrize(("size", "cell", "row"), CHANGES)
 def test_a_difference_as_a_clause_and_in_a_cell(size: str, cell: str, row: dict) -> None:
     metric = all_metrics()[row["metric"]]
-    difference = Difference("a", "b", "", metric, row["part"], row["value"], row["baseline"], row["verdict"], None)
+    difference = of_replicates(("a", "b"), "", metric, row["part"], {"1": (row["value"], row["baseline"])})
     assert clause(difference).startswith(size) and change(row) == cell
 
 

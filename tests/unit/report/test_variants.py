@@ -12,11 +12,12 @@ from rich.console import Console
 
 import ksched
 from ksched.framework import BestOnlyNormalizer
+from ksched.report.analysis.comparison import change_on_shared_scale
 from ksched.report.analysis.difference import MetricColumn
+from ksched.report.analysis.estimates import of_replicates
 from ksched.report.analysis.preferences import preference_warnings
-from ksched.report.analysis.variants import PairedTest, corrected_p, variant_sets
+from ksched.report.analysis.variants import corrected_p, variant_sets
 from ksched.report.analysis.work import Work
-from ksched.report.answer.differences import from_baseline
 from ksched.report.answer.record import Assumptions
 from ksched.report.answer.sentences import headline
 from ksched.report.charts.by_policy import change
@@ -78,18 +79,21 @@ def test_copies_ties_and_rivals_are_no_further_chances():
 
 def test_the_lead_over_a_rival_is_corrected_too():
     nodes = {"base": 2 * BASE, "rival": BASE, "lucky": LUCKY}
-    assert compared(nodes, focus=["lucky"]).answer.findings[0].rival.verdict == "better"
-    [finding] = compared(nodes | twins(4), focus=["lucky", *twins(4)]).answer.findings
-    assert (finding.result.verdict, finding.rival.verdict, finding.chosen_from) == ("better", "undecided", 5)
+    assert compared(nodes, focus=["lucky"]).answer.matchups[-1].result.verdict == "better"
+    answer = compared(nodes | twins(4), focus=["lucky", *twins(4)]).answer
+    assert [matchup.result.verdict for matchup in answer.matchups] == ["better", "undecided"]
+    assert answer.findings[0].chosen_from == 5
 
 
 def test_draws_of_a_trace_get_holms_correction():
-    tests = {}
+    tests = []
     for name, factor in (("good", 0.9), ("fair", 0.95), ("equal", 1.0)):
         values = BASE * (factor + WOBBLE)
-        tests[name] = PairedTest(trace_change((30 * factor, 30), values, BASE), pd.DataFrame({0: values, 1: BASE}))
-    expected = {name: (3 - rank) * test.typical.p for rank, (name, test) in enumerate(tests.items())}
-    assert corrected_p(all_metrics()[NODES], tests) == pytest.approx(expected)
+        pairs = dict(enumerate(zip(values, BASE, strict=True)))
+        estimate = of_replicates((name, "base"), "", all_metrics()[NODES], "", pairs)
+        tests.append(replace(estimate, typical=trace_change((30 * factor, 30), values, BASE), is_resampled=True))
+    expected = {(test.policy, "base"): (3 - rank) * test.typical.p for rank, test in enumerate(tests)}
+    assert corrected_p(tests) == pytest.approx(expected)
 
 
 @pytest.mark.parametrize(
@@ -132,14 +136,14 @@ def test_several_policies_under_study_get_a_sentence_each():
 )
 def test_noise_is_in_the_table_but_not_in_the_headline(factor, is_named):
     answer = compared({"base": BASE, "mine": BASE / 2}, {"deadline_misses": [BASE / 10, BASE / 10 * factor]}).answer
-    assert ("Trade-off:" in str(answer)) == is_named
+    assert ("Also worse" in str(answer)) == is_named
     assert "deadline_misses" in [column.metric for column in answer.columns]
 
 
 def test_noise_hides_no_other_cost_of_its_group():
     costs = {"job_wait_mean": [BASE, BASE * 1.0001], "job_wait_p99": [BASE, BASE * 2]}
-    [finding] = compared({"base": BASE, "mine": BASE / 2}, costs).answer.findings
-    assert [cost.metric.name for cost in finding.named_costs] == ["job_wait_p99"]
+    [matchup] = compared({"base": BASE, "mine": BASE / 2}, costs).answer.matchups
+    assert [cost.metric.name for cost in matchup.regressions] == ["job_wait_p99"]
 
 
 def test_cells_are_not_suggested_with_a_recorded_start():
@@ -166,14 +170,14 @@ def test_the_chart_of_changes_has_each_replicate_and_the_interval():
 def test_a_zero_under_one_policy_puts_all_changes_into_the_metrics_unit():
     comparison = compared({"base": BASE, "none": 0 * BASE, "half": BASE / 2})
     assert data_of(change(comparison, "demo")[0])["panel"].nunique() == 1
-    typical = from_baseline(comparison, "half", "demo", comparison.answer.column).evidence.typical
+    typical = change_on_shared_scale(comparison, comparison.row("half", "demo", NODES))
     assert (typical.size, typical.is_relative) == (pytest.approx(-BASE.mean() / 2), False)
     assert comparison.row("half", "demo", NODES)["typical"] == pytest.approx(-50)
 
 
 def test_a_negligible_share_is_no_named_cost():
-    (finding,) = compared({"base": BASE, "mine": BASE / 2}, {"deadline_misses": [0, 0.00004]}).answer.findings
-    assert len(finding.costs) == 1 and not finding.named_costs
+    answer = compared({"base": BASE, "mine": BASE / 2}, {"deadline_misses": [0, 0.00004]}).answer
+    assert "deadline_misses" in [column.metric for column in answer.columns] and not answer.matchups[0].regressions
 
 
 def test_the_trade_off_is_with_the_cost_that_differs_most():

@@ -142,8 +142,8 @@ def test_the_leader_of_the_windows_must_also_beat_the_other_policies_on_the_whol
     policies = {"late": delay(seconds=3000), "fifo": "Fifo"}
     comparison = hold_early_jobs(policies, replicates={"windows": 2, "warm_up": "50s"}).comparison
     text = finding(comparison)
-    assert text.startswith("No winner") and comparison.answer.findings[0].rival.other == "fifo"
-    assert "the jobs that are not measured offset the lead" in text
+    assert comparison.answer.matchups[-1].result.other == "fifo"
+    assert "there is no winner, because the jobs that are not measured offset it" in text
 
 
 @pytest.mark.slow
