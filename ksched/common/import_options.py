@@ -63,6 +63,9 @@ IMPORT_OPTIONS = {
         ImportOption("units", _BY_NAME, "unit of a column, or time for an own one", "memory=GiB", "unit"),
         ImportOption("node_units", _BY_NAME, "like `units`, for the nodes", flag="unit", prefix="nodes."),
         ImportOption("usage_units", _BY_NAME, "like `units`, for the usage", flag="unit", prefix="usage."),
+        ImportOption(
+            "record_start", str, "date from which the table has all jobs; default: inferred for sacct", "DATE|first"
+        ),
         ImportOption("time_format", str, "date format, such as '%d.%m.%Y %H:%M'", "FORMAT"),
         ImportOption("timezone", str, "zone of times without an offset, such as Asia/Shanghai", "ZONE"),
         ImportOption("decimal", str, "decimal mark; default: inferred per column", "point|comma"),

@@ -87,6 +87,18 @@ def move_jobs(t):
     t.options["move_jobs"] = True
 
 
+def record_start(t):
+    earlier = t.jobs["submit"].iloc[0]
+    if isinstance(earlier, str):
+        earlier = earlier.replace("29|03", "27|03")
+    else:
+        earlier -= timedelta(days=2)
+    t.frames["jobs"] = pd.concat([t.jobs, t.jobs[:1].assign(job="old", submit=earlier)])
+    if "matrix" in t.frames:
+        t.frames["matrix"].loc["old"] = ["old", 1, 1]
+    t.options["record_start"] = START.isoformat()
+
+
 def totals(t):
     t.jobs["cpu"] *= PODS
     t.options["totals"] = ["cpu"]
@@ -163,6 +175,7 @@ def usage_columns(t):
 REWRITES = (
     *(nodes, usage, run_times, edges, bandwidth, signals, move_jobs, totals, units, node_units, usage_units),
     *(timezone, time_format, decimal, gangs, preempt, drop_columns, drop_faulty, columns, node_columns, usage_columns),
+    record_start,
 )
 """In the order in which they are applied."""
 NEEDS = {run_times: nodes, node_units: nodes, node_columns: nodes, usage_units: usage, usage_columns: usage}

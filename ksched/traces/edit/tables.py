@@ -253,6 +253,11 @@ def _machines(tables: Tables, begin: int, end: int) -> Tables:
 
 def time_of(text: str, manifest: Manifest) -> int:
     """Convert an offset (``2h``, ``1d12h``, ``90``) or a date to microseconds on the trace's clock."""
+    return time_on_clock(text, manifest.epoch_unix_us, manifest.tz)
+
+
+def time_on_clock(text: str, epoch_unix_us: int | None, zone: str | None) -> int:
+    """Convert an offset or a date to microseconds since ``epoch_unix_us``. A date without an offset is in ``zone``."""
     with suppress(ValueError):
         return round(parse_duration(text, bare_seconds=True), -3) // 1000
     import pandas as pd  # here, because every run imports this module and few name a date
@@ -261,13 +266,13 @@ def time_of(text: str, manifest: Manifest) -> int:
         date = pd.Timestamp(text)
     except ValueError:
         raise InputError(f"{text!r} is not a valid time", hint="write 2h, 1d12h, 90 (seconds) or a date") from None
-    if manifest.epoch_unix_us is None:
+    if epoch_unix_us is None:
         raise InputError(
             f"{text!r} is a date, but the trace has no start date", hint="write the time since its start: 2h"
         )
     if date.tzinfo is None:
-        date = date.tz_localize(manifest.tz or "UTC")
-    return int(date.value // 1000 - manifest.epoch_unix_us)
+        date = date.tz_localize(zone or "UTC")
+    return int(date.value // 1000 - epoch_unix_us)
 
 
 def with_inherited_past(tables: Mapping[str, pa.Table], is_over: Array, is_kept: Array, begin_us: int) -> pa.Table:

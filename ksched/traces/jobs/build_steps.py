@@ -204,11 +204,13 @@ def _propose_nodes(work: JobRows, samples: pd.DataFrame | None, shared: Proposal
         if not (requests[name] > 0).any():  # then the nodes have to hold what is used
             requests[name] = np.fmax(requests[name], peak_usage(work, samples, name))
     requests |= {name: work.rows.numbers(name)[work.row] for name in resource_columns(work.rows)}
-    # The pods of a packing table have no times, but the shape of a node still has to follow their requests.
-    run = work.known_run() if work.last else np.ones(len(work.rows), dtype=np.int64)
+    submit, run = work.in_record()
+    if not work.last:
+        # The pods of a packing table have no times, but the shape of a node still has to follow their requests.
+        run = np.ones(len(work.rows), dtype=np.int64)
     is_endless = ~work.has_run[work.row]
     nodes, summary = proposed_nodes(
-        work.submit[work.row],
+        submit[work.row],
         run[work.row],
         requests,
         models,
@@ -310,7 +312,7 @@ def describe(
         "name": options.name or (Path(jobs.rows.where).name.split(".")[0] if jobs.rows.source else "jobs"),
         "source": ", ".join(source.name for source in sources) or "a table in memory",
         "t_end_us": jobs.last,
-        "epoch_unix_us": jobs.zero if jobs.clock.dates and jobs.zero > 0 else None,
+        "epoch_unix_us": jobs.epoch_unix_us,
         "tz": jobs.clock.timezone,
         "columns": {column.option: str(column) for column in taken} | measured.columns,
         "has_proposed_nodes": listed is None,

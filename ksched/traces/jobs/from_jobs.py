@@ -23,6 +23,7 @@ from ksched.traces.jobs.kept_columns import check_dropped
 from ksched.traces.jobs.node_list import Proposal
 from ksched.traces.jobs.own_times import DECLARATIONS
 from ksched.traces.jobs.read_steps import ImportOptions, match_columns, read_job_table, read_node_table, separate_sheets
+from ksched.traces.jobs.record_start import begin_at, find_record_start
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.table_reader.cells import Clock
 from ksched.traces.table_reader.table_files import Table
@@ -46,6 +47,7 @@ def from_jobs(
     bandwidth: str | float | None = None,
     signals: Table | Sequence[Table] | None = None,
     move_jobs: bool = False,
+    record_start: str | None = None,
     time_format: str | None = None,
     timezone: str | None = None,
     decimal: str | None = None,
@@ -56,7 +58,7 @@ def from_jobs(
     drop_columns: Collection[str] = (),
     manifest: Mapping[str, Any] | None = None,
 ) -> Trace:
-    """Build a trace from a table of jobs and a table of nodes. It begins at the first submission.
+    """Build a trace from a table of jobs and a table of nodes. It begins at the first submission, or ``record_start``.
 
     Without arrival times, all jobs are submitted at once. If run times are missing too, no pod ever ends.
 
@@ -85,6 +87,8 @@ def from_jobs(
         signals: A table of values that change with time, such as carbon intensity, or a list of such tables. It has a
             time, and may have a column such as ``zone``, or a column for each zone.
         move_jobs: Move the jobs by whole days to the start of the signals, if their dates do not overlap.
+        record_start: The date from which the table has all jobs, such as that of ``sacct -S``, or "first" for the first
+            submission. Older jobs keep what remains of their run time. By default it is inferred for ``sacct`` output.
         time_format: The ``strptime`` format of dates.
         timezone: The zone of dates without an offset.
         decimal: The decimal mark, ``point`` or ``comma``. By default it is inferred per column.
@@ -141,6 +145,9 @@ def from_jobs(
     with offering_requests(matched.rows, ignored_columns(matched.table, matched.taken)):
         converted = convert_jobs(matched, listed, clock, options)
         measured = collect_samples(converted, matched)
+    start = find_record_start(converted, record_start, is_slurm=matched.is_slurm)
+    if start is not None:
+        converted.begin_record(start.time_us)
     machines = build_nodes(converted, listed, measured, options)
     if listed is not None and listed.speeds.is_derived:
         listed, machines = settle_reference_speed(converted, matched, listed, machines, measured, options)
@@ -154,9 +161,11 @@ def from_jobs(
     where = matched.rows.where
     meanings = set(converted.taken)
     tables = built.tables
-    zero_us = converted.zero
+    zero_us = converted.zero + converted.record_start
     del table, matched, converted, measured, machines, built  # free them before the tables are validated
     trace = _finish(Trace.from_tables(description, tables, where), meanings, notes, options)
+    if start is not None:
+        trace = begin_at(trace, start)
     if signals is None or (isinstance(signals, list | tuple) and not signals):
         return trace
     from ksched.traces.signals.attaching import with_signals  # that package uses the readers of this one

@@ -87,6 +87,8 @@ class JobRows:
         self.unoffered: list[str] = []
         """The requests that were left out, since the node table does not have their resource."""
         self.quality = np.zeros(len(rows), dtype=np.uint16)
+        self.record_start = 0
+        """The time before which the table lacks jobs."""
         self.before = self._before()
         self._times()
         self.pods = self._number("pods", 1)
@@ -339,6 +341,24 @@ class JobRows:
         held = known & (eligible > self.submit) & ~(self.ended & (eligible > self.end))
         self.submit = np.where(held, eligible, self.submit)
         self.changed(held, "held jobs: submitted when they became eligible, and waits count from then")
+
+    @property
+    def epoch_unix_us(self) -> int | None:
+        """The Unix time of the first submission, if the table has dates."""
+        return self.zero if self.clock.dates and self.zero > 0 else None
+
+    def begin_record(self, time_us: int) -> None:
+        """Note where the record begins, and submit the jobs that wait then just after those that run."""
+        self.record_start = time_us
+        # At one instant, a policy could give a waiting job the nodes of a running one.
+        is_waiting = (self.submit <= time_us) & (self.begin() > time_us)
+        self.submit = np.where(is_waiting, time_us + 1, self.submit)
+
+    def in_record(self) -> tuple[Array, Array]:
+        """Return the submissions and the known run times, without what precedes the record."""
+        run = self.known_run()
+        done = np.clip(self.record_start - self.begin(), 0, run)
+        return np.maximum(self.submit, self.record_start), run - done
 
     def _before(self) -> Array:
         """Mark the rows that were already running when the trace began."""
