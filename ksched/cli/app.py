@@ -31,7 +31,7 @@ from ksched.cli import (
     snapshot,
     traces,
 )
-from ksched.cli.table_options import TABLE_FLAGS
+from ksched.common.import_options import TABLE_FLAGS
 from ksched.common.plugin_warnings import printing_once
 from ksched.common.user_frames import interrupted
 from ksched.common.warning_record import warning_line

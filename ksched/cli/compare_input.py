@@ -10,7 +10,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from ksched.cli.table_options import TableOptions, flag_of
+from ksched.cli.table_options import TableOptions, completing_the_command, flag_of
 from ksched.common.documents import Document, KeyPath, validated
 from ksched.common.files import scratch_folder
 from ksched.common.import_options import IMPORT_OPTIONS
@@ -161,7 +161,7 @@ def _check_replicates(tables: Sequence[Path], options: TableOptions, study: Trac
 
 
 def _read_tables(tables: Sequence[Path], options: TableOptions) -> list[Trace]:
-    with Console(stderr=True).status("reading the tables"):
+    with Console(stderr=True).status("reading the tables"), completing_the_command():
         return list(import_together(tables, **options))
 
 

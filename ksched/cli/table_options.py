@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Collection, Mapping, Sequence
+import sys
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import contextmanager
 from functools import wraps
 from typing import Annotated, Any, get_origin
 
 import typer
 
-from ksched.common.import_options import CLUSTER_OPTIONS, IMPORT_OPTIONS, ImportOption
-from ksched.errors import InputError
+from ksched.common.import_options import CLUSTER_OPTIONS, IMPORT_OPTIONS, TABLE_FLAGS, ImportOption, prefixes, with_flag
+from ksched.common.open_questions import OpenQuestions
 
 TableOptions = dict[str, Any]
 """The import options that are set, by key."""
-TABLE_FLAGS = {option.parameter: option for option in IMPORT_OPTIONS.values() if not option.prefix}
 
 
 def with_table_flags(command: Callable[..., None], names: Collection[str] = tuple(TABLE_FLAGS)) -> Callable[..., None]:
@@ -43,6 +44,16 @@ def with_cluster_flags(command: Callable[..., None]) -> Callable[..., None]:
     return with_table_flags(command, names)
 
 
+@contextmanager
+def completing_the_command() -> Iterator[None]:
+    """End a refusal of the tables that this command names with the whole command that answers its questions."""
+    try:
+        yield
+    except OpenQuestions as refusal:
+        refusal.advise(["ksched", *sys.argv[1:]])
+        raise
+
+
 def flag_of(key: str, value: object = None) -> str:
     """Return the flag that gives an import option its value."""
     name = IMPORT_OPTIONS[key].parameter.replace("_", "-")
@@ -57,8 +68,8 @@ def _parameter(option: ImportOption) -> inspect.Parameter:
     text = option.description[0].upper() + option.description[1:]
     if get_origin(value_type) is list:
         text += "; repeatable"
-    if prefixes := _prefixes(option):
-        text += f". For the other tables, begin with {' or '.join(prefixes).removesuffix('.')}"
+    if others := prefixes(option):
+        text += f". For the other tables, begin with {' or '.join(others).removesuffix('.')}"
     default: bool | None = False
     if value_type is not bool:
         value_type |= None
@@ -67,32 +78,13 @@ def _parameter(option: ImportOption) -> inspect.Parameter:
     return inspect.Parameter(option.parameter, inspect.Parameter.KEYWORD_ONLY, default=default, annotation=annotation)
 
 
-def _prefixes(option: ImportOption) -> dict[str, str]:
-    """Map the prefixes in an option's flag to the keys that they select."""
-    sharing = (other for other in IMPORT_OPTIONS.values() if other.parameter == option.parameter)
-    return {other.prefix: other.key for other in sharing if other.prefix}
-
-
 def _options_of(flags: Mapping[str, Any]) -> TableOptions:
     options: TableOptions = {}
     for name, value in flags.items():
         option = TABLE_FLAGS[name]
         if get_origin(option.type) is dict:
-            options |= _pairs(option, value or ())
+            for text in value or ():
+                options = with_flag(options, flag_of(option.key), text)
         elif value or (value is False and option.type is not bool):
             options[option.key] = value
-    return options
-
-
-def _pairs(option: ImportOption, texts: Sequence[str]) -> TableOptions:
-    """Split ``MEANING=VALUE`` flags into the options for jobs, for nodes and for usage."""
-    keys = _prefixes(option) | {"": option.key}
-    options: TableOptions = {}
-    for text in texts:
-        meaning, equals, value = text.partition("=")
-        if not equals:
-            problem = f"{flag_of(option.key)} {text}: expected MEANING=VALUE"
-            raise InputError(problem, hint=f"for example {option.metavar}")
-        prefix = next(filter(meaning.startswith, keys))
-        options.setdefault(keys[prefix], {})[meaning.removeprefix(prefix).strip()] = value.strip()
     return options

@@ -14,7 +14,7 @@ from ksched.cli import prometheus_options
 from ksched.cli.options import Force
 from ksched.cli.prometheus_options import prometheus_option
 from ksched.cli.snapshot import KeepAnnotation
-from ksched.cli.table_options import TableOptions, with_table_flags
+from ksched.cli.table_options import TableOptions, completing_the_command, with_table_flags
 from ksched.common.readings import Reading, distinct, reading_lines
 from ksched.common.shell import quoted
 from ksched.common.terminal import Console
@@ -71,7 +71,8 @@ def import_trace(
     if keep_annotation:
         raise InputError("a job table has no annotations", where=str(jobs[0]), hint="leave out --keep-annotation")
     (table,) = jobs
-    trace = from_jobs(table, name=name, **reading)
+    with completing_the_command():
+        trace = from_jobs(table, name=name, **reading)
     folder = output or Path(trace.name)
     if output is None and folder.resolve() == table.resolve():  # logs often have no suffix
         folder = Path(f"{trace.name}-trace")

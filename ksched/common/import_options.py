@@ -5,11 +5,12 @@ Each is a keyword of :func:`ksched.traces.from_jobs`. This module imports no lib
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from ksched.common.shell import quoted
-from ksched.errors import PluginError
+from ksched.errors import InputError, PluginError
 
 
 class ImportOption(NamedTuple):
@@ -60,7 +61,7 @@ IMPORT_OPTIONS = {
         ImportOption("columns", _BY_NAME, "select a column that is not recognized by name", "cpu=COLUMN", "column"),
         ImportOption("node_columns", _BY_NAME, "like `columns`, for the nodes", flag="column", prefix="nodes."),
         ImportOption("usage_columns", _BY_NAME, "like `columns`, for the usage", flag="column", prefix="usage."),
-        ImportOption("units", _BY_NAME, "unit of a column, or time for an own one", "memory=GiB", "unit"),
+        ImportOption("units", _BY_NAME, "unit of a column, such as 5min, or time for an own one", "memory=GiB", "unit"),
         ImportOption("node_units", _BY_NAME, "like `units`, for the nodes", flag="unit", prefix="nodes."),
         ImportOption("usage_units", _BY_NAME, "like `units`, for the usage", flag="unit", prefix="usage."),
         ImportOption(
@@ -85,6 +86,33 @@ CLUSTER_OPTIONS = (
     *("time_format", "timezone", "decimal", "drop_faulty", "drop_columns"),
 )
 """Those that describe the cluster, or how its tables are read. They apply to any workload, and not only to a table."""
+
+
+TABLE_FLAGS = {option.parameter: option for option in IMPORT_OPTIONS.values() if not option.prefix}
+"""By the name of its parameter, the option that each flag sets if its value has no prefix."""
+
+
+def prefixes(option: ImportOption) -> dict[str, str]:
+    """Map the prefixes in an option's flag to the keys that they select."""
+    sharing = (other for other in IMPORT_OPTIONS.values() if other.parameter == option.parameter)
+    return {other.prefix: other.key for other in sharing if other.prefix}
+
+
+def with_flag(options: Mapping[str, Any], flag: str, text: str) -> dict[str, Any]:
+    """Return the keywords of ``from_jobs`` after one more flag with a value, such as ``--unit nodes.memory=GiB``."""
+    option = TABLE_FLAGS[flag.removeprefix("--").replace("-", "_")]
+    if option.type == list[str]:
+        earlier = options.get(option.key, ())
+        return {**options, option.key: [earlier, text] if isinstance(earlier, str) else [*earlier, text]}
+    if option.type != _BY_NAME:
+        return {**options, option.key: text}
+    meaning, equals, value = text.partition("=")
+    if not equals:
+        raise InputError(f"{flag} {text}: expected MEANING=VALUE", hint=f"for example {option.metavar}")
+    keys = prefixes(option) | {"": option.key}
+    prefix = next(filter(meaning.startswith, keys))
+    pair = {meaning.removeprefix(prefix).strip(): value.strip()}
+    return {**options, keys[prefix]: {**(options.get(keys[prefix]) or {}), **pair}}
 
 
 def undeclared_time(header: str) -> PluginError:

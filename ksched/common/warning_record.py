@@ -56,7 +56,7 @@ class WarningRecord:
         about: In a Kubernetes import, whether it concerns the cluster or fields of pods. Every run repeats these.
         hint: A remedy that a summary may leave out, such as how to export missing objects.
         count: How many objects it concerns, where they are counted.
-        names: These objects or their kinds; in a Kubernetes import, the first ten.
+        names: These objects or their kinds (in a Kubernetes import, the first ten), or the options that it offers.
     """
 
     kind: str

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from ksched.common.documents import validated
+from ksched.common.open_questions import lacks, one_refusal
 from ksched.common.power.options import POWER_OPTIONS, EnergyOptions, energy_config
 from ksched.common.readings import Reading
 from ksched.common.result_directory.axes import axis_filter
@@ -29,7 +30,7 @@ from ksched.common.result_directory.layout import (
     FollowUp,
 )
 from ksched.common.signals import CARBON, PRICE
-from ksched.common.warning_record import NO_POD_FITS, NO_REQUESTS, NO_RUN_TIMES, WarningRecord
+from ksched.common.warning_record import NO_POD_FITS, WarningRecord
 from ksched.errors import InputError
 from ksched.experiments.expand import Cell, Fragment, count_cells, expand, expand_first_seed
 from ksched.experiments.external import check_cluster, external_scheduler
@@ -60,8 +61,6 @@ from ksched.traces.replicates import RECORDED_SEED
 
 MANY_CELLS = 10_000
 """A larger sweep is probably a mistake, and needs confirmation."""
-
-_MEANINGS_LACKED = {NO_REQUESTS: ("cpu", "memory", "gpu", "disk"), NO_RUN_TIMES: ("run", "end")}
 
 
 class ImportNotes(NamedTuple):
@@ -545,22 +544,9 @@ def _energy_of_policy(energy: EnergyOptions | None, policy: SchedulerConfigurati
 
 def _require_demand(trace: TraceSummary, replay: dict[str, Any]) -> None:
     """Refuse a job table that lacks the requests or the run times on which every result would depend."""
-    waivers = {NO_REQUESTS: "to replay them as they are, give the table with --column cpu="}
-    if replay["mode"] == "timestamp" and not trace.question_traits.has_run_times:
-        waivers[NO_RUN_TIMES] = "if they never end, give the table with --column run="
-    for record in trace.records:
-        if record.kind in waivers:
-            raise InputError(record.text, where=trace.name, hint=f"{_remedy(record, trace)}; {waivers[record.kind]}")
-
-
-def _remedy(lack: WarningRecord, trace: TraceSummary) -> str:
-    """Return the import's offer of an unread column that would make up for a lack, or else the general advice."""
-    for note in trace.records:
-        if note.kind == "missing-column" and note.subject in _MEANINGS_LACKED[lack.kind]:
-            return note.text
-        if lack.kind == NO_REQUESTS and note.kind in ("unread-usage", "unreadable-column"):
-            return note.text
-    return lack.hint
+    needs_run_times = replay["mode"] == "timestamp" and not trace.question_traits.has_run_times
+    if questions := lacks(trace.records, trace.name, needs_run_times=needs_run_times):
+        raise one_refusal(questions)
 
 
 def _require_a_fitting_pod(trace: TraceSummary, cell: Cell) -> None:

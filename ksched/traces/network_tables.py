@@ -21,10 +21,11 @@ from ksched.traces.call_exports import read_json_rows
 from ksched.traces.call_samples import Sample
 from ksched.traces.rows import TableRows, matches
 from ksched.traces.table_reader.cells import amounts
+from ksched.traces.table_reader.factors import unit_size
 from ksched.traces.table_reader.header_words import words_of
 from ksched.traces.table_reader.table_files import rows_of
 from ksched.traces.table_reader.usual_columns import Taken, match_header, usual_names
-from ksched.traces.table_reader.vocabulary import UNITS, Kind, Meaning
+from ksched.traces.table_reader.vocabulary import Kind, Meaning
 from ksched.traces.trace import Array
 from ksched.units import SECOND
 
@@ -307,7 +308,7 @@ def _span_s(rows: TableRows, time: Taken) -> float:
     cells = pd.Series(rows.text(time.column).unique().to_pylist())
     numbers = pd.to_numeric(cells, errors="coerce")
     if numbers.notna().all():
-        elapsed = numbers * UNITS["duration"].get(time.unit or "", 0)
+        elapsed = numbers * unit_size("duration", time.unit, 0)
     else:
         dates = pd.to_datetime(cells, errors="coerce", format="ISO8601", utc=True)
         elapsed = (dates - pd.Timestamp(0, tz="UTC")).dt.total_seconds()

@@ -22,6 +22,7 @@ from ksched.common.csv_files import (
     read_text,
     refuse_values_as_header,
 )
+from ksched.common.open_questions import Remedy
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.traces.schema import SourceFile
@@ -248,7 +249,9 @@ class TableRows:
             problem = f"may have a thousands {'comma' if has_comma else 'point'} or a decimal one"
             hint = "remove thousands separators, or append a 0 to the decimals"
             if self.has_options:
-                hint = "remove thousands separators, or give --decimal point or --decimal comma"
+                marks = ("comma", "point") if self.separator == ";" else ("point", "comma")
+                first, second = (f"--decimal {mark}" for mark in marks)
+                hint = Remedy(f"remove thousands separators, or give {first} or {second}", first)
             self.refuse(fits["point"] & fits["comma"], name, problem, hint)
         plain = pc.replace_substring(text, "," if possible == ["point"] else ".", "") if possible else text
         if has_comma or possible != ["point"]:

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pyarrow as pa
 
 from ksched.common.nouns import count, first_of
+from ksched.common.open_questions import asking_together
 from ksched.common.options import Options
 from ksched.common.signals import Signal, signals_of
 from ksched.common.warning_record import NO_POD_FITS, UNFIT_PODS, Rank, WarningRecord, inference
@@ -119,13 +122,17 @@ def _without_requests(pods: pa.Table, name: str) -> pa.Table:
 
 
 def _read_nodes(path: str, pods: pa.Table, manifest: Manifest, cluster: OwnCluster) -> ListedNodes:
+    """Read a node table, or refuse it with all its open questions."""
+    return asking_together(partial(_convert_nodes, path, pods, manifest), cluster.model_dump())
+
+
+def _convert_nodes(path: str, pods: pa.Table, manifest: Manifest, keys: Mapping[str, Any]) -> ListedNodes:
     """Read a node table in the units of a trace."""
     # These import pandas.
     from ksched.traces.jobs.node_list import listed_nodes, read_nodes, refuse_uncounted_gpus
     from ksched.traces.jobs.node_speeds import other_speeds
     from ksched.traces.table_reader.cells import Clock
 
-    keys = cluster.model_dump()
     table, taken = read_nodes(path, keys["node_columns"], keys["node_units"], keys["decimal"])
     speeds = other_speeds(table, taken, manifest.reference_mips)
     clock = Clock(keys["time_format"], keys["timezone"])

@@ -81,8 +81,9 @@ def read(path: Path, variant: str) -> Trace:
         columns = _instances(last, files.table(beside(path, TASKS.file), REQUESTS))
     machines, changes = _machines(path, files, drops)
     jobs = pa.table(columns | {key: pc.multiply(columns[key], MACHINE) for key in columns if key.startswith("memory")})
+    jobs = without_waiting(jobs, "state", drops)
     return from_jobs(
-        without_waiting(jobs, "state", drops),
+        jobs,
         machines,
         name=f"alibaba-2017-{variant.replace('@', '-')}",
         units={"memory": "gib"} | UNITS.get(name, {}),

@@ -16,6 +16,7 @@ Where to change what:
   ``daemon_sets.py`` ties the pods of a DaemonSet to their nodes.
 - To change how the columns without a meaning are kept: ``kept_columns.py``.
 - To read another form of run times by node: ``node_speeds.py``, and ``run_time_matrix.py`` for a matrix.
+- To ask a question that an option answers: give the error a ``Remedy`` (``ksched/common/open_questions.py``).
 - To change where an export begins: ``record_start.py``.
 - To join another kind of rows: ``row_kinds.py``.
 - To check a job table against itself: ``consistency.py``, and ``node_list.py`` for the nodes.

@@ -13,6 +13,7 @@ from dataclasses import replace
 import numpy as np
 
 from ksched.common.csv_files import column_key
+from ksched.common.open_questions import Remedy, answer_of, followed_by, option_text
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
@@ -34,6 +35,7 @@ from ksched.traces.table_reader.vocabulary import (
     UNITS,
     USAGE,
     USED,
+    has_word_for,
     suggests,
 )
 
@@ -71,7 +73,8 @@ def suggestions(
             candidates = [key for key in ignored if _is_other_run_time(rows, key, taken)]
         option = f"nodes.{name}" if subject == "nodes" else name
         if offer := _offer(option, rows, candidates, first_time) or _unreadable(option, rows, candidates):
-            yield WarningRecord("missing-column", f"{subject}: no column is read as {name}; {offer}", name)
+            text = f"{subject}: no column is read as {name}; {offer}"
+            yield WarningRecord("missing-column", text, name, names=answer_of(offer))
 
 
 def _is_other_run_time(rows: TableRows, key: str, taken: Mapping[str, Taken]) -> bool:
@@ -157,7 +160,7 @@ def missing_submission(rows: TableRows, taken: Mapping[str, Taken], ignored: Col
     """Build the error for a table that has neither a submission time nor a start."""
     hint = offer_submission(rows, ignored)
     if hint is not None and taken.keys().isdisjoint(("end", "sampled", *USED)):
-        hint += "; to submit all jobs at once, give --column submit="
+        hint = followed_by(hint, "; to submit all jobs at once, give --column submit=")
     if hint is None:
         remedies = []
         if "sampled" in taken:
@@ -207,11 +210,25 @@ def _offer(option: str, rows: TableRows, ignored: Collection[str], first_time: T
     (best, unit), *others = units.items()
     if name == "deadline" and first_time and is_relative_deadline(rows, _as(rows, name, column_key(best)), first_time):
         option = "relative_deadline"
-    text = f"if {best} is, give {column_option(option, best)}"
+    answer = [f"--column {option}={best}"]
     if unit:
-        text += f" --unit {option}={unit}"
-    more = ", ".join(column for column, _ in others[: _MAX_OFFERED - 1])
-    return text + (f" (also possible: {more})" if more else "")
+        answer.append(f"--unit {option}={unit}")
+    text = f"if {best} is, give {option_text(answer)}"
+    if name not in REQUESTS:
+        others = others[: _MAX_OFFERED - 1]
+    if others:
+        text += f" (also possible: {', '.join(column for column, _ in others)})"
+    return Remedy(text, *answer)
+
+
+def other_requests(rows: TableRows, ignored: Collection[str], names: Iterable[str] = REQUESTS) -> list[str]:
+    """Offer the ``ignored`` columns whose header has one of these resources, but that do not look like requests."""
+    offers = []
+    for name in names:
+        named = [key for key in ignored if has_word_for(name, rows.names[key]) and key not in rows.conflicting]
+        if unlikely := [rows.names[key] for key in named if _offer(name, rows, [key]) is None]:
+            offers.append(f"also named like {name}, for --column {name}=COLUMN: {', '.join(unlikely)}")
+    return offers
 
 
 def _has_deadlines(rows: TableRows, key: str) -> bool:
@@ -398,9 +415,10 @@ def check_millicores(jobs: JobRows, node_cpu: Taken | None, largest: float, give
         if column is not None and _assumes_cores(column, given) and not names_cores(column.column):
             problems[column.option] = f"{problem} ({column.column})"
     if problems:
-        milli, cores = (" ".join(f"--unit {option}={unit}" for option in problems) for unit in ("millicores", "cores"))
+        milli, cores = ([f"--unit {option}={unit}" for option in problems] for unit in ("millicores", "cores"))
+        hint = Remedy(f"give {option_text(milli)}, or confirm it with {option_text(cores)}", *milli)
         text = f"without a unit, {' and '.join(problems.values())}"
-        raise InputError(text, where=jobs.rows.where, hint=f"give {milli}, or confirm it with {cores}")
+        raise InputError(text, where=jobs.rows.where, hint=hint)
 
 
 def millicore_doubts(
@@ -444,8 +462,6 @@ def offering_requests(rows: TableRows, ignored: Collection[str]) -> Iterator[Non
         if (name := error.lacked_request) is None:
             raise
         offer = _offer(name, rows, ignored) or f"if a column has it, give --column {name}=COLUMN"
-        raise InputError(
-            error.message,
-            where=error.where,
-            hint=f"no column is read as the request of {name}; {offer}; or {error.hint}",
-        ) from None
+        choices = [offer, *other_requests(rows, ignored, [name]), f"or {error.hint}"]
+        error.hint = Remedy(f"no column is read as the request of {name}; {'; '.join(choices)}", *answer_of(offer))
+        raise

@@ -11,6 +11,7 @@ import numpy as np
 import pandas as pd
 import pyarrow as pa
 
+from ksched.common.open_questions import followed_by
 from ksched.common.readings import Reading
 from ksched.common.signals import Signal
 from ksched.common.warning_record import Rank, WarningRecord
@@ -193,7 +194,8 @@ def _check_assumed_usage(jobs: JobRows, measured: Measured, largest: Mapping[str
         if 2 * (used > bound).sum() > (used > 0).sum():
             text = f"column {column.column}: read in {column.unit}, most pods use more than the largest node has"
             others = ("%core", "millicores") if resource == "cpu" else ("MiB", "KiB", "bytes")
-            raise InputError(text, where=where, hint=f"{column.unit_hint(*others)}, or confirm {column.unit} that way")
+            hint = followed_by(column.unit_hint(*others), f", or confirm {column.unit} that way")
+            raise InputError(text, where=where, hint=hint)
 
 
 def _propose_nodes(work: JobRows, samples: pd.DataFrame | None, shared: Proposal | None) -> pa.Table:

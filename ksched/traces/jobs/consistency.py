@@ -16,9 +16,11 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common.csv_files import column_key
+from ksched.common.open_questions import Remedy
 from ksched.errors import InputError
 from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.cells import amounts, duration_readings
+from ksched.traces.table_reader.factors import base_unit, unit_size
 from ksched.traces.table_reader.usual_columns import Taken
 from ksched.traces.table_reader.vocabulary import UNITS
 
@@ -79,7 +81,7 @@ def time_units(rows: TableRows, taken: Mapping[str, Taken]) -> dict[str, Taken]:
             with suppress(InputError):
                 numbers[name] = quiet.numbers(taken[name].column)
     bare = [name for name in numbers if taken[name].unit is None]
-    stated = next((name for name in numbers if taken[name].unit in scale), None)
+    stated = next((name for name in numbers if base_unit(taken[name].unit) in scale), None)
     since, found = "start" if "start" in taken else "submit", {}
     if "end" in bare and since in numbers and "run" in taken and not duration_readings(rows, taken["run"]):
         span, run = numbers["end"] - numbers[since], amounts(quiet, taken["run"])[0]
@@ -90,6 +92,7 @@ def time_units(rows: TableRows, taken: Mapping[str, Taken]) -> dict[str, Taken]:
                 break
     if not found and stated is not None:
         unit = taken[stated].unit or "s"
+        scale = scale | {unit: unit_size("duration", unit)}
         for name in bare:  # of the two units, the one that keeps the times in order and closest together
             sign = 1 if list(numbers).index(name) > list(numbers).index(stated) else -1
             known = (numbers[name] > 0) & (numbers[stated] > 0)
@@ -138,7 +141,10 @@ def with_run_unit(rows: TableRows, taken: Taken, recorded: Recorded) -> Taken:
         if could_wait.mean() < 0.5:
             row = int(np.flatnonzero(known)[(~could_wait).argmax()])
             text = f"{rows.written(row, taken.column)} does not match the {recorded.span[row]:,.0f} s until the end"
-            hint = f"{taken.unit_hint('UNIT')} to use it all the same, or --column run= to use end minus start"
+            hint = Remedy(
+                f"give --column run= to use end minus start, or {taken.unit_hint('UNIT')} to use it all the same",
+                "--column run=",
+            )
             raise rows.fault(row, taken.column, f"{text} in any unit, nor do most rows", hint)
     return taken
 

@@ -15,6 +15,7 @@ import pyarrow as pa
 
 from ksched.common import nouns
 from ksched.common.csv_files import column_key
+from ksched.common.open_questions import Remedy
 from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
@@ -120,9 +121,8 @@ def _find(
             return events
         kind, identifier = rows.names[events.kind], rows.names[events.identifier[-1]]
         problem = f"each {identifier} recurs later with another {kind}, so the rows may be creations and deletions"
-        raise InputError(
-            problem, where=rows.where, hint=f"give --column event={quoted(kind)} to pair them, or {_EACH_A_JOB}"
-        )
+        hint = f"give --column event={quoted(kind)} to pair them, or {_EACH_A_JOB}"
+        raise InputError(problem, where=rows.where, hint=Remedy(hint, f"--column event={kind}"))
 
     for kind in kinds:
         has_words = re.search("event|action", kind) and _by_words(rows, kind) is not None

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import wraps
+from typing import Any, ParamSpec
 
+from ksched.common.open_questions import asking_together, lacks
 from ksched.common.warning_record import WarningRecord
+from ksched.errors import InputError
 from ksched.traces.jobs.advice import offering_requests
 from ksched.traces.jobs.build_steps import (
     build_nodes,
@@ -29,7 +32,27 @@ from ksched.traces.table_reader.cells import Clock
 from ksched.traces.table_reader.table_files import Table
 from ksched.traces.trace import Trace
 
+_Arguments = ParamSpec("_Arguments")
 
+
+def _asking_together(import_tables: Callable[_Arguments, Trace]) -> Callable[_Arguments, Trace]:
+    """Make an import refuse a user's tables with all their open questions, and not only the first."""
+
+    @wraps(import_tables)
+    def checked_import(*tables: Any, **options: Any) -> Trace:
+        if "importer" in (options.get("manifest") or {}):  # the user has no options for a published format
+            return import_tables(*tables, **options)
+        return asking_together(lambda answered: import_tables(*tables, **answered), options, _lacks)
+
+    return checked_import
+
+
+def _lacks(trace: Trace) -> list[InputError]:
+    needs_run_times = trace.pods["run_us"].null_count == len(trace.pods)
+    return lacks(trace.manifest.records, trace.where, needs_run_times=needs_run_times)
+
+
+@_asking_together
 def from_jobs(
     jobs: Table,
     nodes: Table | Proposal | None = None,
@@ -72,8 +95,8 @@ def from_jobs(
             that the jobs nearly fill.
         name: The trace's name; by default the file's.
         columns: Columns that are not recognized by name, such as ``{"cpu": "plan_cpu"}``; "" ignores a meaning.
-        units: Units of columns, such as ``{"memory": "GiB"}``. For an own column, "time" puts it on the run's clock,
-            and "number" or "text" keeps it as it is written.
+        units: Units of columns, such as ``{"memory": "GiB"}``, or with a factor: ``{"submit": "5min"}``.
+            For an own column, "time" puts it on the run's clock, and "number" or "text" keeps it as it is written.
         node_columns: Like ``columns``, for the nodes.
         node_units: Like ``units``, for the nodes.
         usage: A table with a row for each pod and time, or a list of such tables. Pods are matched by name.
@@ -106,6 +129,7 @@ def from_jobs(
 
     Raises:
         InputError: A value is invalid or ambiguous. The message has its file, line and column.
+            If the tables leave several questions open, it lists them all, with the options that answer them.
 
     Examples:
         >>> ksched.traces.from_jobs([{"submit": 0, "run": 60, "cpu": 2, "mem_gb": 1}] * 3).pods.num_rows
@@ -138,7 +162,6 @@ def from_jobs(
 
     jobs, nodes = separate_sheets(jobs, nodes)
     table = read_job_table(jobs, columns or {}, units, options)
-    del jobs  # free the source of a large table
     listed = read_node_table(nodes, run_times, table.table, options)
     matched = match_columns(table, usage, read_edges(edges, bandwidth, decimal), clock, options)
     check_dropped(options.drop_columns, matched.rows, matched.taken, None if listed is None else listed.table.rows)

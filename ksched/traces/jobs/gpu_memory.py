@@ -8,6 +8,7 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.common.csv_files import column_key
+from ksched.common.open_questions import followed_by
 from ksched.errors import InputError
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.node_list import node_amounts
@@ -93,7 +94,8 @@ def _check_assumed_unit(jobs: JobRows, is_too_large: Array) -> None:
         return
     taken = jobs.taken["gpu_memory"]
     text = f"column {taken.column} has no unit, and as {taken.unit}, {is_too_large.sum():,} jobs would fit no GPU"
-    raise InputError(text, where=jobs.rows.where, hint=f"{taken.unit_hint('MiB', 'GiB')}; {way_to_ignore(taken)}")
+    hint = followed_by(taken.unit_hint("MiB", "GiB"), f"; {way_to_ignore(taken)}")
+    raise InputError(text, where=jobs.rows.where, hint=hint)
 
 
 def _gpus_of_nodes(nodes: MatchedNodes | None) -> tuple[Array, Array]:

@@ -9,6 +9,7 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ksched.common.open_questions import followed_by
 from ksched.errors import InputError
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.row_kinds import ignored_columns
@@ -81,7 +82,8 @@ def _has_sizes(rows: TableRows, size: Taken) -> bool:
     if matches(cells, r"\d *[x*] *\d").any() or not matches(cells, r"\d").any():
         return False
     if size.unit is None and not has_units(rows, size.column):
-        hint = f"{size.unit_hint('MiB', 'GiB', 'bytes')}; if no container image has that size, give {_WITHOUT_SIZES}"
+        hint = size.unit_hint("MiB", "GiB", "bytes")
+        hint = followed_by(hint, f"; if no container image has that size, give {_WITHOUT_SIZES}")
         raise InputError(f"column {size.column} has no unit", where=rows.where, hint=hint)
     rows.note(size.column, f"nodes pull images of this size; {_WITHOUT_SIZES} ignores it")
     return True

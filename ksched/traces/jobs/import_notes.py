@@ -11,7 +11,7 @@ import pyarrow.compute as pc
 
 from ksched.common.warning_record import NO_JOB_FITS, NO_REQUESTS, NO_RUN_TIMES, UNFIT_PODS, Rank, WarningRecord
 from ksched.traces.build import US_PER_S
-from ksched.traces.jobs.advice import check_millicores, doubts, millicore_doubts
+from ksched.traces.jobs.advice import check_millicores, doubts, millicore_doubts, other_requests
 from ksched.traces.jobs.assumed_units import assumed_times, check_assumed_times, run_time_doubts
 from ksched.traces.jobs.build_steps import BuiltNodes, BuiltTables, Measured
 from ksched.traces.jobs.column_notes import column_notes, reading_notes
@@ -101,7 +101,8 @@ def _missing_requests(
     if jobs.unoffered:
         hint = f"give the nodes a column {jobs.unoffered[0]}"
     text = "the jobs request no CPU, memory or GPU that nodes have, so none has to wait"
-    yield WarningRecord(NO_REQUESTS, text, rank=Rank.DECISIVE, hint=hint)
+    others = other_requests(jobs.rows, ignored_columns(matched.table, jobs.taken))
+    yield WarningRecord(NO_REQUESTS, "; ".join([text, *others]), rank=Rank.DECISIVE, hint=hint)
 
 
 def _endless_jobs(

@@ -13,6 +13,7 @@ import pyarrow.compute as pc
 
 from ksched.common import limits, nouns
 from ksched.common.accounting.arrays import Groups, encoded, is_in
+from ksched.common.open_questions import Remedy
 from ksched.errors import InputError
 from ksched.traces.build import MAX_US, US_PER_S
 from ksched.traces.jobs import consistency
@@ -23,8 +24,9 @@ from ksched.traces.jobs.usage_amounts import read_measures
 from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.schema import UNKNOWN_RUN, EndState, Quality
 from ksched.traces.table_reader.cells import UNIX_S, Clock, amounts, duration_readings, may_be_repeated, per_unit
+from ksched.traces.table_reader.factors import unit_size
 from ksched.traces.table_reader.usual_columns import Taken, counts_nodes, is_alias
-from ksched.traces.table_reader.vocabulary import LIMITS, STATES, UNITS, VAGUE_PENDING, YES
+from ksched.traces.table_reader.vocabulary import LIMITS, STATES, VAGUE_PENDING, YES
 from ksched.units import US_PER_HOUR
 
 REQUESTS = ("cpu", "memory", "disk", "gpu")
@@ -233,6 +235,7 @@ class JobRows:
         hint = "whole GPUs, or a share of one; for other units give --unit gpu=milli or gpu=percent"
         if "gpu" not in self.totals and (wanted < self.pods)[wanted % 1 > 0].all():
             hint = "for the total of a row's pods, give --total gpu; for other units, --unit gpu=milli or gpu=percent"
+            hint = Remedy(hint, "--total gpu")
         self.refuse((wanted > 1) & (wanted != np.trunc(wanted)), "gpu", "is not a valid number of GPUs", hint)
         limits.GPUS.check(wanted.max(), self.rows.place(int(wanted.argmax())))
         share = (wanted > 0) & (wanted < 1)
@@ -379,7 +382,7 @@ class JobRows:
         if "run" in self.taken:
             if self.clock.strict:
                 self.taken["run"] = consistency.with_run_unit(self.rows, self.taken["run"], self.recorded)
-            if self.taken["run"].unit is None and UNITS["duration"].get(self.clock.unit or "s", 1) != 1:
+            if self.taken["run"].unit is None and unit_size("duration", self.clock.unit, 1) != 1:
                 self._warn_of_seconds(self.taken["run"])
             seconds, self.taken["run"] = amounts(self.rows, self.taken["run"])
             self.refuse(seconds < 0, "run", "is negative")
@@ -524,7 +527,7 @@ def job_names(jobs: JobRows) -> pa.Array:
         text = f"occurs twice, submitted at different times: first at {jobs.rows.place(int(first[other.argmax()]))}"
         hint = "give --column job= to make each row a job, or --column task=COLUMN if one numbers the rows of a job"
         hint += "; if the rows are events or samples of a job, --column event=COLUMN or sampled=COLUMN joins them"
-        jobs.refuse(other, "job", text, hint)
+        jobs.refuse(other, "job", text, Remedy(hint, "--column job="))
     if not jobs.clock.strict:
         return names
     column, shared = jobs.taken["job"].column, np.bincount(job)[job] > 1

@@ -87,7 +87,7 @@ def kept_node_columns(table: InputTable, dropped: Collection[str]) -> Kept:
     if table.consumed:
         return {}
     rows = table.rows
-    written = [key for key in rows.names if key not in table.counted]
+    written = [key for key in rows.names if key in table.written or key not in table.counted]
     keys = _kept_keys(rows, written, [name.removeprefix(_OF_NODES) for name in dropped])
     return {rows.names[key]: _cells(rows, key) for key in keys}
 

@@ -20,9 +20,10 @@ from ksched.traces.jobs.consistency import without_placeholders
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.cells import amounts
+from ksched.traces.table_reader.factors import unit_size
 from ksched.traces.table_reader.header_words import has_term, split_header
 from ksched.traces.table_reader.usual_columns import Taken, assign, column_option, match_words
-from ksched.traces.table_reader.vocabulary import AT_ONCE, MEANINGS, UNITS, suggests
+from ksched.traces.table_reader.vocabulary import AT_ONCE, MEANINGS, suggests
 
 _DURATION = r"^([\d.]+ ?(ms|s|sec|m|min|h|d) ?)+$"
 _MIN_ROWS_FOR_TREND = 6
@@ -140,7 +141,7 @@ def _shares_of_lifetime(rows: TableRows, run: Taken, taken: Mapping[str, Taken])
     end = taken["end"]
     if run.unit and end.unit is None and matches(rows.text(end.column).drop_null(), r"^[-\d.,]+$").all():
         # Bare times may be in the run time's unit.
-        seconds = np.fmax(seconds, seconds / UNITS["duration"][run.unit])
+        seconds = np.fmax(seconds, seconds / unit_size("duration", run.unit))
     is_known = (seconds > 0) & (spans > 0)
     shares: Array = seconds[is_known] / spans[is_known]
     return shares

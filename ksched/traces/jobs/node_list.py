@@ -18,6 +18,7 @@ import pyarrow.compute as pc
 
 from ksched.common import limits, nouns
 from ksched.common.csv_files import refuse_values_as_header
+from ksched.common.open_questions import Remedy, followed_by
 from ksched.common.readings import Reading
 from ksched.common.signals import PRICE, Signal
 from ksched.common.warning_record import WarningRecord
@@ -64,7 +65,8 @@ def read_nodes(
     """Read a node table or sinfo output, and match its columns."""
     rows = rows_of(nodes, usual_names(NODE_COLUMNS, SINFO_FIELDS), called="nodes", decimal=decimal)
     rows.check_header("name,cpu,mem_gb")
-    table = InputTable(rows.without_labelled_totals(), dict(columns), dict(units))
+    table = InputTable(rows.without_labelled_totals(), dict(columns), dict(units), written=set(rows.names))
+    table.apply_factors(NODE_COLUMNS)
     if table.first(*SINFO_FIELDS):
         table.rows.notes["read as Slurm sinfo output"] = []
         translate_sinfo(table)
@@ -167,12 +169,13 @@ def refuse_uncounted_gpus(
     """Refuse nodes that seem to have the GPUs which the jobs request, since these would decide who waits."""
     if "gpu" in taken or "gpu" in table.columns:
         return
-    signs = [note.text.partition("; ")[2] for note in notes if (note.kind, note.subject) == ("missing-column", "gpu")]
+    offers = (note for note in notes if (note.kind, note.subject) == ("missing-column", "gpu"))
+    signs: list[str] = [Remedy(note.text.partition("; ")[2], *note.names) for note in offers]
     if not {"gpu_model", "gpu_memory"}.isdisjoint(taken):
         signs.append("add a column gpu, or give --column nodes.gpu=COLUMN")
     if signs:
         text = "the jobs request GPUs, but no column is read as the nodes' number of GPUs"
-        raise InputError(text, where=table.rows.where, hint=f"{signs[0]}; {waiver} ignores the requests")
+        raise InputError(text, where=table.rows.where, hint=followed_by(signs[0], f"; {waiver} ignores the requests"))
 
 
 def node_table(

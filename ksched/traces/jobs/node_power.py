@@ -9,8 +9,8 @@ import pyarrow.compute as pc
 
 from ksched.errors import InputError
 from ksched.traces.rows import Array, TableRows, matches
+from ksched.traces.table_reader.factors import unit_size
 from ksched.traces.table_reader.usual_columns import Taken, column_option
-from ksched.traces.table_reader.vocabulary import UNITS
 
 WATTS_SUFFIX = r"(?i) ?k?w(atts?)?$"
 _WATTS = ("idle_watts", "max_watts")
@@ -48,7 +48,7 @@ def in_watts(rows: TableRows, taken: Taken) -> Array:
     """Read a column of power in watts; NaN for an empty cell."""
     column = taken.column
     unit = taken.unit or ("kw" if re.search(r"(?i)kw", column) else "w")
-    factors = np.full(len(rows), UNITS["power"][unit])
+    factors = np.full(len(rows), unit_size("power", unit))
     if rows.is_text(column):  # a cell may have its own unit
         text = rows.text(column)
         factors[matches(text, r"(?i)\d ?w(atts?)?$")] = 1

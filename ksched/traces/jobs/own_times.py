@@ -17,8 +17,9 @@ from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.cells import UNIX_S
+from ksched.traces.table_reader.factors import unit_size
 from ksched.traces.table_reader.usual_columns import Taken, stated_unit
-from ksched.traces.table_reader.vocabulary import AT_ONCE, MEANINGS, UNITS
+from ksched.traces.table_reader.vocabulary import AT_ONCE, MEANINGS
 
 TIME = "time"
 DECLARATIONS = (TIME, "number", "text")
@@ -80,7 +81,7 @@ def follows_submissions(jobs: JobRows, key: str, cells: pa.Array) -> bool:
     if not pa.types.is_floating(cells.type) or AT_ONCE in jobs.rows:
         return False
     unit = _unit(jobs, jobs.rows.names[key]) or jobs.clock.unit or "s"
-    seconds = cells.to_numpy(zero_copy_only=False) * UNITS["time"][unit]
+    seconds = cells.to_numpy(zero_copy_only=False) * unit_size("time", unit)
     is_known = np.isfinite(seconds) & (seconds > 0)  # 0 and -1 often mean "none"
     if not is_known.any():
         return False

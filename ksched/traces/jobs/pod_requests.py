@@ -22,6 +22,7 @@ from ksched.traces.jobs.usage_amounts import read_measures
 from ksched.traces.jobs.usage_windows import container_parts
 from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.cells import Clock, amounts, resource_columns
+from ksched.traces.table_reader.factors import base_unit, unit_size
 from ksched.traces.table_reader.header_words import words_of
 from ksched.traces.table_reader.usual_columns import Taken, assign
 from ksched.traces.table_reader.vocabulary import LIMITS, MEANINGS, SHARES, UNITS, USED, has_word_for
@@ -115,8 +116,8 @@ class PodRequests:
                 is_limited = (values > 0) | spans["is_init"] | spans["is_total"]
                 amount[~is_limited.groupby(level=0).all().to_numpy()] = np.nan
             kind = column.meaning.kind
-            unit = column.unit if column.unit in UNITS[kind] else _PLAIN_UNITS[kind]
-            joined.put(name, amount / UNITS[kind][unit], column.column, unit)
+            unit = column.unit if base_unit(column.unit) in UNITS[kind] else _PLAIN_UNITS[kind]
+            joined.put(name, amount / unit_size(kind, unit), column.column, unit)
             self._taken[name] = replace(self._taken[name], has_assumed_unit=column.has_assumed_unit)
             if name in REQUESTS:
                 self._note_changes(column, (values > by_container[name].min()).groupby(level=0).any().to_numpy())
@@ -146,7 +147,7 @@ class PodRequests:
 
     def shares(self) -> dict[str, str]:
         """Describe the columns that held shares, which the joined rows have as amounts."""
-        return {name: str(column) for name, column in self._units.items() if column.unit in SHARES}
+        return {name: str(column) for name, column in self._units.items() if base_unit(column.unit) in SHARES}
 
     def _note_changes(self, column: Taken, has_changed: Array) -> None:
         if not has_changed.any():

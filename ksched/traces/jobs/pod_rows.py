@@ -18,6 +18,7 @@ import pyarrow.compute as pc
 
 from ksched.common import nouns
 from ksched.common.csv_files import column_key
+from ksched.common.open_questions import Remedy
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
 from ksched.traces.jobs.consistency import without_placeholders
@@ -256,6 +257,7 @@ class _PodRows:
                 f"recurs, but {column.column} has no regular step, so the rows may be samples of a pod or new pods"
             )
             hint = f'give --column "sampled={column.column}" to join them; {self._each_a_job}'
+            hint = Remedy(hint, f"--column sampled={column.column}")
             rows.refuse(np.isin(np.arange(len(rows)), later), self._subject, problem, hint)
 
         # While no pod at all was sampled, none was absent.

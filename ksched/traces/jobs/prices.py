@@ -13,6 +13,7 @@ import pyarrow as pa
 from ksched.common.csv_files import column_key
 from ksched.errors import InputError
 from ksched.traces.rows import Array, TableRows
+from ksched.traces.table_reader.factors import unit_size
 from ksched.traces.table_reader.usual_columns import Taken, assign, bare_name
 from ksched.traces.table_reader.vocabulary import CURRENCIES, CURRENCY, UNITS, has_word_for
 
@@ -60,12 +61,12 @@ def hourly_prices(rows: TableRows, taken: Taken) -> tuple[Array, Taken]:
             column, "missing-prices", f"empty in {np.isnan(values).sum():,} of {len(rows):,} rows; first: {first}"
         )
 
-    if taken.unit is None and any(_PERIODS[price.period or period] != 1 for price in distinct):
+    if taken.unit is None and any(unit_size("price", price.period or period) != 1 for price in distinct):
         is_bare = np.array([price.period is None for price in prices])[codes] & (values > 0)
         if is_bare.any():
             first = rows.place(int(is_bare.argmax()))
             rows.warn(column, "unit", f"prices without a period are read as hourly, unlike others; first: {first}")
-    factors = np.array([_PERIODS[price.period or period] for price in prices])[codes]
+    factors = np.array([unit_size("price", price.period or period) for price in prices])[codes]
     if (factors != 1).any():
         rows.note(column, "converted to prices per hour; a month has 730 hours")
     return values * factors, replace(taken, unit=period)

@@ -138,6 +138,7 @@ def read_job_table(
     rows = rows_of(jobs, _job_headers(), called="jobs", decimal=options.decimal)
     rows.check_header("job,submit,run,cpu")
     table = InputTable(rows.without_labelled_totals(), dict(columns), dict(units), written=set(rows.names))
+    table.apply_factors(JOB_COLUMNS)
     if not options.infers:
         return ReadJobTable(table, is_slurm=False)
     if is_sacct(table.rows):

@@ -21,6 +21,7 @@ from ksched.traces.jobs.placement import gpu_resource
 from ksched.traces.known_files import SINFO_HINT
 from ksched.traces.replaying.nodes import DEFAULT_MAX_PODS, partition_label, valid_label
 from ksched.traces.rows import Array, TableRows, matches
+from ksched.traces.table_reader.factors import checked_unit, split_factor, unit_size
 from ksched.traces.table_reader.sacct_syntax import (
     REQUEST_FIELDS,
     SACCT_FIELDS,
@@ -29,8 +30,8 @@ from ksched.traces.table_reader.sacct_syntax import (
     slurm_amount,
     tres_amount,
 )
-from ksched.traces.table_reader.usual_columns import assign
-from ksched.traces.table_reader.vocabulary import JOB_COLUMNS, UNITS
+from ksched.traces.table_reader.usual_columns import Taken, assign, match_header
+from ksched.traces.table_reader.vocabulary import JOB_COLUMNS, Meaning
 
 SACCT_HINT = (
     "export with: sacct -a -D -X -P -S START -o "
@@ -60,7 +61,7 @@ class InputTable:
     totals: set[str] = field(default_factory=set)
     counted: set[str] = field(default_factory=set)
     written: Collection[str] = ()
-    """The columns of a job table as it was read, without those that the import adds."""
+    """The columns of the table as it was read, without those that the import adds."""
     outcomes: set[str] = field(default_factory=set)
     """Those of ``counted`` that show how long a job ran."""
     samples: pd.DataFrame | None = None
@@ -85,6 +86,28 @@ class InputTable:
         self.rows = self.rows.with_columns({name: pa.array(values, from_pandas=True)})
         self.columns[meaning] = name
         self.consumed.update(sources)
+
+    def apply_factors(self, meanings: Iterable[Meaning]) -> None:
+        """Multiply the columns of plain numbers, such as speeds, by the factors that are given as their units."""
+        for meaning in meanings:
+            if meaning.kind != "number" or meaning.name not in self.units:
+                continue
+            text = checked_unit(meaning, self.units.pop(meaning.name))
+            if self.columns.get(meaning.name) == "":  # the user has turned the meaning off
+                continue
+            chosen = {name: header for name, header in self.columns.items() if name == meaning.name}
+            column = assign(self.rows, [meaning], chosen, {}).get(meaning.name)
+            column = column or match_header(self.rows.names.values(), meaning)
+            if column is None:
+                hint = f"give --column {Taken(meaning, '').option}=COLUMN too"
+                raise InputError(f"no column is read as {meaning.name}", where=self.rows.where, hint=hint)
+            values = self.rows.numbers(column.column) * split_factor(text)[0]
+            # A count must stay whole, although a factor such as 0.1 is inexact.
+            values = np.where(np.isclose(values, np.rint(values), rtol=1e-12, atol=0), np.rint(values), values)
+            header = f"{column.column} * {text}"
+            self.rows = self.rows.with_columns({header: pa.array(values, from_pandas=True)})
+            self.columns[meaning.name] = header
+            self.counted |= {column_key(header), column_key(column.column)}
 
     def first(self, *keys: str) -> str:
         """Return the first of these columns that exists, or an empty string."""
@@ -190,7 +213,7 @@ def _requests(table: InputTable) -> None:
     for meaning, (tres, *keys) in REQUEST_FIELDS.items():
         if meaning in table.columns:
             keys = [key for key in keys if key == column_key(table.columns[meaning])]
-        bare = UNITS["memory"].get(table.units.get(meaning, "").casefold(), 2**20) if meaning == "memory" else 1
+        bare = unit_size("memory", table.units.get(meaning), 2**20) if meaning == "memory" else 1
         total, used = np.full(len(rows), np.nan), []
         for key in filter(rows.__contains__, keys):
             table.consumed.add(key)

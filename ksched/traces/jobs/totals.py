@@ -10,6 +10,7 @@ from dataclasses import replace
 import numpy as np
 
 from ksched.common.csv_files import column_key
+from ksched.common.open_questions import Remedy, option_text
 from ksched.errors import InputError
 from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.cells import amounts
@@ -21,7 +22,11 @@ from ksched.traces.table_reader.vocabulary import suggests
 _LARGEST_NODE = {"cpu": 1024_000.0, "memory": 2.0**46, "gpu": 16.0}
 """Millicores, bytes and GPUs that no node is assumed to exceed if there is no node list."""
 _SLASH_FOR_PER = re.compile(r"/\s*(?=node|machine|host|server|socket|pod|worker|replica|instance|job)", re.IGNORECASE)
-_TOTAL_OPTIONS = "--total cpu --total memory --total gpu for totals, or --total none"
+
+
+def _totals_hint(names: Iterable[str] = ("cpu", "memory", "gpu")) -> Remedy:
+    options = [f"--total {name}" for name in names]
+    return Remedy(f"give {option_text(options)} for totals, or --total none", *options)
 
 
 def stated_totals(rows: TableRows, taken: Mapping[str, Taken], count: Array) -> dict[str, bool]:
@@ -151,15 +156,14 @@ def find_totals(
     if votes and usual is None:
         columns = " and ".join(taken[name].column for name in votes)
         text = f"{columns} may be the total of a job, or the request of each of its {over}"
-        options = " ".join(f"--total {name}" for name in votes)
-        raise InputError(text, where=rows.where, hint=f"give {options} for totals, or --total none")
+        raise InputError(text, where=rows.where, hint=_totals_hint(votes))
     for name, vote in votes.items():
         if vote is None and name in constant:
             text = f"read as {'totals' if usual else 'per node'} like the other requests, although it is equal"
             rows.warn(taken[name].column, "totals", f"{text} for any number of {over}; --total names the totals")
         elif vote is False and any(votes.values()) and name not in stated:
             text = f"read as the request of each of the {over}, although other requests are totals"
-            rows.warn(taken[name].column, "totals", f"{text}; give {_TOTAL_OPTIONS}")
+            rows.warn(taken[name].column, "totals", f"{text}; {_totals_hint()}")
         elif usual if vote is None else vote:
             rows.note(taken[name].column, f"read as totals over {over}; give --total none if that is wrong")
         else:
@@ -192,7 +196,7 @@ def _is_total(rows: TableRows, taken: Taken, values: Array, count: Array, node: 
     if too_large.any() and too_small.any():
         places = np.flatnonzero(several)
         text = f"is too large for one node, but too small for a total at {rows.place(int(places[too_small.argmax()]))}"
-        raise rows.fault(int(places[too_large.argmax()]), taken.column, text, f"give {_TOTAL_OPTIONS}")
+        raise rows.fault(int(places[too_large.argmax()]), taken.column, text, _totals_hint())
     if too_large.any():
         return True
     divisible = 1.0 if name == "memory" else float((whole % pods == 0).mean())

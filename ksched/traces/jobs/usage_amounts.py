@@ -17,6 +17,7 @@ from ksched.errors import InputError
 from ksched.traces.jobs.consistency import without_placeholders
 from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.cells import amounts, has_units
+from ksched.traces.table_reader.factors import base_unit, split_factor, unit_size
 from ksched.traces.table_reader.usage_headers import SOME_PERCENT, header_unit, share_base
 from ksched.traces.table_reader.usual_columns import Taken
 from ksched.traces.table_reader.vocabulary import LIMITS, SHARES, UNITS, USED
@@ -86,7 +87,7 @@ class _Measure:
             "limit": known.get(f"{self._resource}_limit", unknown),
             "core": np.broadcast_to(1000.0, len(rows)),
         }
-        self._request_unit = request.unit if request and request.unit in UNITS[self._resource] else None
+        self._request_unit = request.unit if request and base_unit(request.unit) in UNITS[self._resource] else None
         if is_checked and not (self._bases["request"] > 0).any():  # a column without values is no evidence
             self._request_unit = None
 
@@ -96,7 +97,7 @@ class _Measure:
         if column.unit is None and not self._is_percent and not has_units(self._rows, column.column):
             column = replace(column, has_assumed_unit=self._is_checked and column.meaning.name in USED)
         unit = self._unit()
-        if unit in SHARES:
+        if unit is not None and base_unit(unit) in SHARES:
             values = self._shares(unit)
             column = replace(column, unit=unit)
         else:
@@ -128,7 +129,8 @@ class _Measure:
             self._warn(f"read as percent of one core; to say which is meant, {column.unit_hint('%core', '%request')}")
         if self._is_percent and column.unit in ("request", "limit"):
             return f"%{column.unit}"
-        if self._is_percent and column.unit not in (*SHARES, *_OF_A_CORE) and not has_units(self._rows, column.column):
+        is_stated_share = base_unit(column.unit) in (*SHARES, *_OF_A_CORE)
+        if self._is_percent and not is_stated_share and not has_units(self._rows, column.column):
             return self._share_unit(base)
         if column.unit not in (None, SOME_PERCENT):
             return column.unit
@@ -185,7 +187,7 @@ class _Measure:
         others = ("cores",) if self._resource == "cpu" else ("bytes", "kib", "mib", "gib")
         for unit in filter(None, (self._request_unit, *others)):
             is_idle = unit == "cores" and self._request_unit in (None, unit)  # no unit gives more
-            scaled = ratio * UNITS[self._resource][unit]
+            scaled = ratio * unit_size(self._resource, unit)
             if scaled > high or (scaled < low and not is_idle):
                 continue
             if self._request_unit is None or (unit == self._request_unit and column.is_guess):
@@ -224,9 +226,10 @@ class _Measure:
 
     def _shares(self, unit: str) -> Array:
         name = self._column.column
-        base = unit.removeprefix("%")
+        factor, share = split_factor(unit)
+        base = share.removeprefix("%")
         numbers = self._rows.numbers(name)
-        values = numbers * SHARES[unit] * self._bases[base]
+        values = numbers * factor * SHARES[share] * self._bases[base]
         is_bare_percent = unit.startswith("%") and self._is_checked and not self._has_signs
         if is_bare_percent and 0 < np.nanmax(numbers, initial=0) <= 1:
             hint = self._column.unit_hint(base.replace("core", "cores"))

@@ -16,6 +16,7 @@ import pyarrow.compute as pc
 
 from ksched.common import nouns
 from ksched.common.csv_files import column_key
+from ksched.common.open_questions import Remedy
 from ksched.common.shell import quoted
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
@@ -215,7 +216,7 @@ def _on_trace_clock(rows: TableRows, column: Taken, jobs: JobRows) -> Array:
     if clock.strict and clock.dates != jobs.clock.dates:
         text = f"column {column.column}: one of the two tables has dates, and the other relative times"
         hint = f'use one clock in both or, for times since a pod\'s start, give --column "usage.offset={column.column}"'
-        raise InputError(text, where=rows.where, hint=hint)
+        raise InputError(text, where=rows.where, hint=Remedy(hint, f"--column usage.offset={column.column}"))
     return times - jobs.zero
 
 

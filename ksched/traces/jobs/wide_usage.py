@@ -58,8 +58,9 @@ def _read_legend(legend: str, known: Mapping[str, Collection[str]]) -> dict[str,
                 labels[name] = value
     rest = _LABEL.sub("", legend.partition("{")[0])
     if "pod" not in labels:
-        words = set(_NAME.findall(legend))
         pods = known.get("pod") or known.get("job") or known.get("service", ())
+        spaced = _NAME.sub(lambda word: _with_metric_apart(word[0], pods), legend)
+        words = set(_NAME.findall(spaced))
         named = [word for word in words if word in pods]
         # A panel may also draw each pod's request and limit.
         if len(named) != 1 or re.search(r"(?i)request|limit", legend.replace(named[0], "")):
@@ -68,11 +69,31 @@ def _read_legend(legend: str, known: Mapping[str, Collection[str]]) -> dict[str,
         namespaces = [word for word in words - {*named} if word in known.get("namespace", ())]
         if len(namespaces) == 1:
             labels["namespace"] = namespaces[0]
-        rest = _NAME.sub(lambda word: "" if word[0] in labels.values() else word[0], legend)
+        rest = _NAME.sub(lambda word: "" if word[0] in labels.values() else word[0], spaced)
     metric = rest.replace("()", "").strip(" _-:/,")
     if parse_header(metric, is_measured=True) is not None:
         labels["metric"] = metric
     return labels
+
+
+def _with_metric_apart(word: str, pods: Collection[str]) -> str:
+    """Part a pod's name from a metric that a hyphen or a point joins to it, as in ``web-0-cpu`` or ``cpu.web-0``."""
+    if word in pods:
+        return word
+    marks = [mark.start() for mark in re.finditer(r"[.-]", word)]
+    splits = [(word[:at], word[at + 1 :]) for at in marks]
+    splits += [(after, before) for before, after in splits]
+    # In `web-canary-cpu`, an unknown pod must not pass for `web`.
+    found = [(pod, metric) for pod, metric in splits if pod in pods and _is_metric(metric)]
+    if not found:
+        return word
+    pod, metric = max(found, key=lambda split: len(split[0]))
+    return f"{pod} {metric}"
+
+
+def _is_metric(text: str) -> bool:
+    header = parse_header(text, is_measured=True)
+    return header is not None and header.is_understood
 
 
 def panel_warnings(rows: TableRows, taken: Mapping[str, Taken], ignored: Collection[str]) -> Iterator[WarningRecord]:

@@ -10,6 +10,7 @@ from ksched.common.csv_files import ROW_NAMES
 from ksched.common.signals import CARBON, PRICE
 from ksched.traces.signals import units
 from ksched.traces.signals.units import Unit
+from ksched.traces.table_reader.factors import slots_in_header
 
 _TIME_UNITS = {"hour": "h", "hours": "h", "h": "h", "minute": "min", "minutes": "min", "min": "min", "ms": "ms"}
 _TIME_UNITS |= {"second": "s", "seconds": "s", "sec": "s", "s": "s", "excel": "excel"}
@@ -122,6 +123,8 @@ def is_utc(header: str) -> bool:
 
 def time_units(header: str) -> list[str]:
     """Return the units of relative times that a header states."""
+    if slots := slots_in_header(header):
+        return [slots]
     bracketed = [_BRACKETED_TIME_UNITS.get(word) for word in _bracketed_words(re.sub(r"\w+/\w+", "", header))]
     if any(bracketed):
         return list(dict.fromkeys(filter(None, bracketed)))
@@ -131,7 +134,7 @@ def time_units(header: str) -> list[str]:
 
 def unknown_in_brackets(header: str) -> str:
     """Return the words in the brackets of a time's header that say nothing known. Its time zone has been removed."""
-    if header == ROW_NAMES:
+    if header == ROW_NAMES or slots_in_header(header):
         return ""
     words = [word for word in _bracketed_words(header) if word not in _BRACKETED_TIME_UNITS]
     return " ".join(word for word in words if not any(known.fullmatch(word) for known in (_START, _END, _ABOUT_TIME)))

@@ -17,7 +17,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common.csv_files import column_key
-from ksched.common.shell import quoted
+from ksched.common.open_questions import Remedy, followed_by, option_text
 from ksched.common.times import parse_duration
 from ksched.errors import InputError
 from ksched.objects.resources import is_extended
@@ -25,6 +25,7 @@ from ksched.objects.validation.names import qualified_name
 from ksched.traces.build import US_PER_S
 from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.disk_units import disk_unit
+from ksched.traces.table_reader.factors import base_unit, unit_size
 from ksched.traces.table_reader.sacct_syntax import is_tres, tres_gpus
 from ksched.traces.table_reader.usual_columns import Taken
 from ksched.traces.table_reader.vocabulary import AT_ONCE, UNITS
@@ -43,6 +44,7 @@ _DEFAULT_UNIT = {"cpu": "cores", "gpu": "gpus", "duration": "s", "time": "s"}
 _MAX_AMOUNT = 2.0**60
 _PLAUSIBLE_PER_CORE = (2**24, 2**37)
 """Memory per core, 16 MiB to 128 GiB. A unit inferred from magnitudes must give a value in this range."""
+_USUAL_PER_CORE = 2**31
 UNIX_S = 1e8
 """Seconds from this value on (1973) are Unix times; smaller ones are relative."""
 _UNIX_UNITS = ((1e17, "ns"), (1e14, "us"), (1e11, "ms"))
@@ -104,7 +106,7 @@ def amounts(
     else:
         values = rows.numbers(column)
         unit = taken.unit or _DEFAULT_UNIT.get(kind) or _memory_unit(rows, taken, values, cpu, memory)
-        values = values * UNITS[kind][unit]
+        values = values * unit_size(kind, unit)
     if kind != "duration":
         rows.refuse(values > _MAX_AMOUNT, column, f"is implausibly large in {unit}", taken.unit_hint("UNIT"))
     return values, replace(taken, unit=unit)
@@ -186,14 +188,20 @@ def _memory_unit(rows: TableRows, taken: Taken, values: Array, cpu: Array | None
     if taken.meaning.name == "disk":
         unit = disk_unit(rows, taken, values[given], unit, memory)
     if cpu is not None and (both := given & (cpu > 0)).any():
-        per_core = np.median(values[both] / np.ceil(cpu[both] / 1000)) * UNITS["memory"][unit]
+        per_core = np.median(values[both] / np.ceil(cpu[both] / 1000))
         low, high = _PLAUSIBLE_PER_CORE
         may_be_kib = unit == "bytes" and np.median(values[both] / cpu[both]) * 1000 * 1024 < high
-        if may_be_kib or not low * (16 if taken.of_nodes else 1) <= per_core < high:
+        if may_be_kib or not low * (16 if taken.of_nodes else 1) <= per_core * UNITS["memory"][unit] < high:
             text = f"column {taken.column}: the unit of values around {median:,.12g} is ambiguous"
-            raise InputError(text, where=rows.where, hint=taken.unit_hint("GiB", "MiB", "KiB", "bytes"))
+            raise InputError(text, where=rows.where, hint=taken.unit_hint(*_likeliest_first(per_core)))
     rows.note(taken.column, f"unit {unit} inferred from the magnitude; {taken.unit_hint('UNIT')} if that is wrong")
     return unit
+
+
+def _likeliest_first(per_core: float) -> list[str]:
+    """Order the units of memory by how near they bring an amount for each core to the usual one."""
+    units = ("GiB", "MiB", "KiB", "bytes")
+    return sorted(units, key=lambda unit: abs(np.log(per_core * unit_size("memory", unit) / _USUAL_PER_CORE)))
 
 
 def _with_units(rows: TableRows, taken: Taken) -> Array:
@@ -227,7 +235,7 @@ def _with_decimal_suffixes(rows: TableRows, column: str, text: pa.Array, values:
 def _short_clock_unit(rows: TableRows, taken: Taken, text: pa.Array) -> float:
     """Decide whether the 5 of ``5:30`` counts minutes or hours; return that unit in seconds."""
     short = matches(text, _SHORT_CLOCK)
-    unit = UNITS["duration"].get(taken.unit or "", 0)
+    unit = unit_size("duration", taken.unit, 0)
     if unit not in (60, 3600):
         if not pc.any(pc.greater(pc.count_substring(text, ":"), 1)).as_py():
             rows.refuse(short, taken.column, "may be minutes:seconds or hours:minutes", taken.unit_hint("min", "h"))
@@ -245,8 +253,8 @@ def _amount(cell: str, kind: str, unit: str, short_clock: float) -> float:
         leading = 3600 if clock[1] or clock[4] else short_clock
         return days * 86400 + first * leading + second * leading / 60 + third
     written = _WITH_UNIT.fullmatch(cell)
-    if written and (written[2] or unit) in UNITS[kind]:
-        return float(written[1]) * UNITS[kind][written[2] or unit]
+    if written and base_unit(written[2] or unit) in UNITS[kind]:
+        return float(written[1]) * unit_size(kind, written[2] or unit)
     if written and kind == "cpu" and written[2] in _METRICS_SUFFIXES:
         return float(written[1]) * _METRICS_SUFFIXES[written[2]]
     if kind == "duration":
@@ -321,13 +329,13 @@ class Clock:
         self.unit = self.unit or unit
         if taken.unit is None and largest:
             self.assumed[column] = unit
-        seconds = values * UNITS["time"][unit]
+        seconds = values * unit_size("time", unit)
         rows.refuse(np.abs(seconds) > 2**62 / US_PER_S, column, "is implausibly large")
         if unit == "excel":
             rows.note(column, "Excel serial dates, rounded to seconds")
             unix = np.where(values > 0, np.rint(seconds) - _EXCEL_1970 * 86400, np.nan)
             return self._microseconds(pd.Series(unix.astype("datetime64[s]")), second)
-        is_unix = largest * UNITS["time"][unit] >= UNIX_S
+        is_unix = largest * unit_size("time", unit) >= UNIX_S
         self.dates |= is_unix
         if column != AT_ONCE:
             rows.note(column, f"{'Unix' if is_unix else 'relative'} times in {unit}")
@@ -343,7 +351,8 @@ class Clock:
                     return given or form
                 if self.unit is None:
                     text = f"column {taken.column}: {values[0]:.0f} may be a date or seconds"
-                    raise InputError(text, where=rows.where, hint=f"{taken.unit_hint('s')}, or --time-format {form}")
+                    hint = followed_by(taken.unit_hint("s"), f", or --time-format {form}")
+                    raise InputError(text, where=rows.where, hint=hint)
         return None
 
     def _serial_unit(self, rows: TableRows, taken: Taken, values: Array) -> str | None:
@@ -368,7 +377,8 @@ class Clock:
         zoned = present if "%z" in form.lower() else matches(text, _OFFSET)
         local = present & ~zoned
         if zoned.any() and self.timezone is None:
-            rows.refuse(local, column, "has no UTC offset, unlike other cells", "give its zone with --timezone")
+            hint = Remedy("give its zone with --timezone, such as UTC", "--timezone UTC")
+            rows.refuse(local, column, "has no UTC offset, unlike other cells", hint)
         times, parsed = np.zeros(len(text), dtype=np.int64), present.copy()
         for part, utc in ((zoned, True), (local, False)):
             try:
@@ -417,10 +427,11 @@ def _format_hint(rows: TableRows, column: str) -> str:
             continue
         with suppress(ValueError, re.error):
             pd.to_datetime(cells.to_pandas(), format=form, utc=True)
-            options.append(f"--time-format {quoted(form)}")
+            options.append(f"--time-format {form}")
     if not options:
         return "write all its cells in one format, and give that with time_format (--time-format) unless it is ISO 8601"
-    return f"give its time_format: {' or '.join(options)}"
+    choices = " or ".join(option_text([option]) for option in options)
+    return Remedy(f"give its time_format: {choices}", options[0])
 
 
 def _likely_formats(sample: str) -> Iterator[str]:

@@ -15,9 +15,11 @@ from operator import itemgetter
 
 from ksched.common.csv_files import KNOWN_HEADERS, column_key
 from ksched.common.nouns import did_you_mean
+from ksched.common.open_questions import Remedy, followed_by
 from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.traces.rows import TableRows, matches
+from ksched.traces.table_reader.factors import checked_unit, slots_in_header, split_factor
 from ksched.traces.table_reader.header_words import Match, match_phrases, words_of
 from ksched.traces.table_reader.priorities import is_priority
 from ksched.traces.table_reader.vocabulary import (
@@ -25,10 +27,8 @@ from ksched.traces.table_reader.vocabulary import (
     CURRENCY,
     FOUND_BY_CONTEXT,
     NODE_COLUMNS,
-    SHARES,
     SPOT_FLAGS,
     UNITS,
-    USED,
     Kind,
     Meaning,
 )
@@ -90,7 +90,10 @@ class Taken:
         """Name the option that sets this column's unit."""
         if not self.has_options:
             return "name the column " + " or ".join(f"'{self.meaning.name} ({unit})'" for unit in units)
-        return f"give --unit {self.option}={' or '.join(units)}"
+        text = f"give --unit {self.option}={' or '.join(units)}"
+        if units[0] == "UNIT":
+            return text
+        return Remedy(text, f"--unit {self.option}={units[0]}")
 
     def cell_hint(self, example: str) -> str:
         """Say what to do about an invalid cell."""
@@ -99,7 +102,10 @@ class Taken:
 
     def __str__(self) -> str:
         if self.meaning.kind == "price" and self.unit:
-            return f"{self.column} per {_WRITTEN_PERIODS[UNITS['price'][self.unit]]}"
+            factor, period = split_factor(self.unit)
+            if factor != 1:
+                return f"{self.column} per {self.unit}"
+            return f"{self.column} per {_WRITTEN_PERIODS[UNITS['price'][period]]}"
         unit = f" in {_WRITTEN.get(self.unit, self.unit)}" if self.unit else ""
         return f"{self.column}{unit}"
 
@@ -111,6 +117,8 @@ def counts_nodes(pods: Taken) -> bool:
 
 def stated_unit(meaning: Meaning, column: str) -> str | None:
     """Return the unit of this meaning that a column's name has, if any."""
+    if meaning.kind in ("time", "duration") and (slots := slots_in_header(column)):
+        return slots
     match = match_words(column, meaning)
     if match is not None and match.unit:
         return match.unit
@@ -141,8 +149,8 @@ def offering_to_ignore(columns: Iterable[Taken]) -> Iterator[None]:
         for taken in columns:
             is_about_it = error.message.startswith(f"column {taken.column}:")
             if is_about_it and (taken.is_guess or _is_named_only_by_words(taken)):
-                hint = f"{error.hint or 'correct it'}; {way_to_ignore(taken)}"
-                raise InputError(error.message, where=error.where, hint=hint) from None
+                error.hint = followed_by(error.hint or "correct it", f"; {way_to_ignore(taken)}")
+                break
         raise
 
 
@@ -247,7 +255,7 @@ def assign(
     if (memory := taken.get("memory")) and memory.unit is None and "_byte_req" in words_of(memory.column):
         taken["memory"] = Taken(memory.meaning, memory.column, "bytes")
     for name, text in units.items():
-        unit = _known_unit(known[name], text)
+        unit = checked_unit(known[name], text)
         if name in taken:
             taken[name] = Taken(known[name], taken[name].column, unit)
     return taken
@@ -410,6 +418,8 @@ def _unit_behind(key: str, kind: Kind) -> tuple[str, str | None]:
     """Split ``mem_gb`` or ``mem (gb)`` into ("mem", "gb")."""
     if kind == "price":
         return _period_of_price(key)
+    if kind in ("time", "duration") and (slots := slots_in_header(key)):
+        return re.split(r"[(\[]", key)[0].strip("_ "), slots
     found = re.fullmatch(r"(.+?)[_ ]?[_ (\[/]([a-z%]+)[)\]]?", key.replace("\N{GREEK SMALL LETTER MU}s", "us"))
     if found and found[2] in UNITS.get(kind, ()):
         return found[1].strip("_ "), found[2]
@@ -426,14 +436,3 @@ def _period_of_price(key: str) -> tuple[str, str | None]:
     if period and (found[2] == "rate" or (not found[2] and (found[3] or found[5]))):
         return "price", period
     return found[2], period
-
-
-def _known_unit(meaning: Meaning, unit: str) -> str:
-    known = list(UNITS.get(meaning.kind, ()))
-    if meaning.name in USED:
-        known += [share for share in SHARES if share != "%core" or meaning.kind == "cpu"]
-    if unit.casefold() not in known:
-        listed = f"known: {', '.join(known)}" if known else "it has none"
-        hint = did_you_mean(unit.casefold(), known, quoted=False) or listed
-        raise InputError(f"{unit!r} is not a unit of {meaning.name!r}", hint=hint)
-    return unit.casefold()

@@ -339,7 +339,7 @@ def test_advice_leads_from_unknown_names_to_the_whole_job():
     job |= {"normalized_memory": 0.02, "created_by": 1007, "completed": 1, "completion_seconds": 70, "max_workers": 9}
     with pytest.raises(InputError) as refused:
         from_jobs([job])
-    assert refused.value.hint.startswith("if batch_created is, give --column submit=batch_created;")
+    assert refused.value.answer == ("--column submit=batch_created", "--column end=batch_end_time")
     columns = {"submit": "batch_created"}
     advice = " ".join(warnings(from_jobs([job], columns=columns)))
     assert "also possible" not in advice

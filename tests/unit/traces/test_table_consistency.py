@@ -52,7 +52,7 @@ def test_start_and_end_settle_the_run_time(cells, said):
 
 def test_run_times_that_match_in_no_unit_are_refused_until_an_option_settles_them():
     jobs = TIMES | {"elapsed": [1500, 400, 2500]}
-    with pytest.raises(InputError, match=r"(?s)row 1: column elapsed.*--unit run=.*--column run="):
+    with pytest.raises(InputError, match=r"(?s)row 1: column elapsed.*--column run=.*--unit run="):
         from_jobs(jobs)
     assert seconds(from_jobs(jobs, columns={"run": ""}).pods, "run_us") == RUNS
     kept = from_jobs(jobs, units={"run": "s"})

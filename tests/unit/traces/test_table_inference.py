@@ -331,10 +331,10 @@ def test_a_column_is_suggested_only_if_its_values_suit_the_meaning(name, values,
 
 
 @pytest.mark.parametrize(("subject", "option"), [("jobs", "cpu"), ("nodes", "nodes.cpu")])
-def test_requests_are_suggested_before_allocations_and_at_most_three(subject, option):
+def test_requests_are_suggested_before_allocations(subject, option):
     rows, _ = matched({"a_cpu": [1], "b_cpu": 1, "cpu_alloc": 1, "cpu asked": 1})
     (text,) = map(str, suggestions(subject, rows, ["cpu"], rows.columns, {}))
-    assert text.endswith(f'--column "{option}=cpu asked" (also possible: cpu_alloc, a_cpu)')
+    assert text.endswith(f'--column "{option}=cpu asked" (also possible: cpu_alloc, a_cpu, b_cpu)')
 
 
 @pytest.mark.parametrize(
@@ -375,7 +375,7 @@ def test_short_names_of_requests_are_offered(name, meaning):
 
 @pytest.mark.parametrize("name", ["threads_per_core", "process", "acc", "num_accounts"])
 def test_similar_names_are_not_offered(name):
-    assert not noted(imported({name: [2, 4]}), "--column")
+    assert not noted(imported({name: [2, 4]}), f"={name}")
 
 
 def test_an_end_that_most_jobs_have_is_offered_first():
