@@ -27,15 +27,15 @@ from ksched.common.encoding import printable
 from ksched.report.page.numbers import shared_scale
 
 _LEGEND = """Speed-up: baseline / policy in mean JCT (services: uptime; openb: mean wait).
-Intervals are over workload draws or windows, Bonferroni-corrected per scenario.
+Intervals are over workload draws or windows; verdicts are corrected per scenario.
 n.s.: not significant. no CI: the windows of the replay are not independent.
 This score says little about real traces; suites 3 and 4 score on those."""
 _LEGEND_WITH_TAILS = """Speed-up: baseline / policy, so above 1 is better. Ceiling: if no job waited.
-Intervals are over periods or draws, Bonferroni-corrected per scenario.
+Intervals are over periods or draws; verdicts are corrected per scenario.
 n.s.: not significant."""
 _LEGEND_OF_PLACEMENT = """Values: idle GPUs on openb, otherwise mean JCT. Ratio: baseline / policy,
 so above 1 is better. Bound: perfectly packed devices, or no waiting.
-Intervals are over workloads or draws, Bonferroni-corrected per scenario.
+Intervals are over workloads or draws; verdicts are corrected per scenario.
 n.s.: not significant. no CI: one replay, whose report tests its periods."""
 
 

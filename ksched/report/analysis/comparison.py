@@ -628,9 +628,9 @@ def _row(difference: Difference, collected: Collected) -> dict[str, Any]:
 
 def _notes(difference: Difference, collected: Collected, pairs: int) -> Iterable[str]:
     metric = difference.metric
+    yield difference.found.note
     if difference.decision.reason in OBJECTIONS:
         yield difference.decision.reason
-    yield difference.found.note
     if difference.found.n < pairs:
         yield f"not defined in {pairs - difference.found.n} of {pairs} pairs"
     cell = (difference.workload, difference.policy, str(metric.common), metric.whole_jobs)

@@ -228,7 +228,10 @@ def _interval(answer: Answer, result: Difference) -> str:
     interval = result.interval
     if interval is None or result.verdict not in (*VERDICTS, TRADE_OFF):
         return ""
-    scope = "" if result.is_resampled else f" per {result.replicate_name or answer.replicate_name}"
+    scope = ""
+    if not result.is_resampled:
+        scope = f" per {result.replicate_name or answer.replicate_name}"
+        scope += " that differs" if result.typical.tied else ""
     return f"; 95% CI{scope}: {_range(interval, result.unit, signed=False)}"
 
 
@@ -287,15 +290,18 @@ def _cells(answer: Answer, result: Difference) -> Iterator[str]:
     cells = result.cells
     if not cells or result.verdict == "equal" or result.is_void:
         return
-    if result.other == answer.baseline:
-        changes = _changes(cells)
-        sizes = [change.size for change in changes]
+    changes = _changes(cells)
+    sizes = [change.size for change in changes]
+    if result.other == answer.baseline and min(sizes) < max(sizes):
         extremes = Change(math.nan, min(sizes), max(sizes), changes[0].is_relative)
         yield f"The change ranges from {_range(extremes, result.unit)}."
+    outcomes = []
     for verdict in VERDICTS:
         workloads = [cell.workload for cell in cells if cell.verdict == verdict]
         if workloads and (result.other == answer.baseline or verdict != result.verdict):
-            yield f"Tested alone, it is {verdict} on {_places(answer, workloads)}."
+            outcomes.append(f"{verdict} on {_places(answer, workloads)}")
+    if outcomes:
+        yield f"Tested alone, it is {', and '.join(outcomes)}."
     if opposite := result.opposite_cells:
         position = "behind" if opposite[0].is_worse else "ahead"
         if result.metric.better == "none":
@@ -431,7 +437,7 @@ def _of_tests(answer: Answer) -> list[str]:
 def _counts(result: Difference, noun: str) -> Iterator[str]:
     wins, ties, losses = result.counts
     total = sum(result.counts)
-    if result.is_resampled or total < 2 or result.decision.reason in (*NO_INTERVAL, Reason.NO_REPLICATION):
+    if result.is_resampled or result.overall or total < 2 or result.obstacle in (*NO_INTERVAL, Reason.NO_REPLICATION):
         return
     position, number = ("behind", losses) if result.is_worse else ("ahead of", wins)
     if result.metric.better == "none":

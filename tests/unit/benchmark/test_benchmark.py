@@ -23,7 +23,7 @@ STAGES = [load_suite(version, stage) for version, stages in SUITE.stages.items()
 
 def card(values, work=1.0):
     done = {"default": PolicyRecord({"1": Measures()}), "mine": PolicyRecord({"1": Measures(Work(work, work))})}
-    measured = Measurements({"default": [100, 200, 400], "mine": values}, done)
+    measured = Measurements({"default": [100, 200, 400] * 2, "mine": values * 2}, done)
     return Scorecard("mine", "mine", dict.fromkeys(SUITE.scored, measured), Path())
 
 

@@ -15,8 +15,12 @@ JOBS = pd.DataFrame({"job": ["a", "b"], "submit": [0, 7200], "cpu": 8, "mem_gb":
 NODES = pd.DataFrame({"name": ["n0", "n1"], "cpu": 8, "mem_gb": 64, "zone": ["x", "y"]})
 
 
-def run(*schedule, **energy):
-    keys = {"faults": {"schedule": list(schedule)}, "energy": {"machines": {"*": [100, 300]}, **energy}}
+def run(*schedule, horizon=None, **energy):
+    keys = {
+        "replay": {"horizon": horizon},
+        "faults": {"schedule": list(schedule)},
+        "energy": {"machines": {"*": [100, 300]}, **energy},
+    }
     return ksched.evaluate({"first": "FirstFit"}, JOBS, nodes=NODES, jobs=1, progress=False, **keys)
 
 
@@ -30,7 +34,7 @@ def run(*schedule, **energy):
     ],
 )
 def test_energy_and_utilisation_leave_out_the_outage(schedule, down_s):
-    result = run(*schedule)
+    result = run(*schedule, horizon="7300s", switch_off_empty=False)
     busy_s, end_s = 600 + 3600 + 100, 7300
     summary = result.summary(["energy", "allocation_mean"]).iloc[0]
     assert summary["energy"] == pytest.approx(((2 * end_s - down_s) * 100 + busy_s * 200) / 3.6e6, rel=1e-3)

@@ -179,8 +179,8 @@ def test_a_trade_off_begins_with_the_gain_and_names_the_loss_and_the_key(focus):
     comparison = study(mine={"energy": 77, "slowdown_mean": 3.7}, focus=focus)
     text = str(comparison.answer)
     assert verdicts(comparison) == {"mine": "trade-off"}
-    assert text.startswith("mine has 23% lower energy than default (")
-    assert "but it breaks the limit on mean slowdown (3.83 x against 1.04 x; limit: 1.09 x). It wins all 8" in text
+    assert text.startswith("mine is a trade-off against default: 23% lower energy (")
+    assert "but it breaks the limit on mean slowdown (3.83 x against 1.04 x; limit: 1.09 x)." in text
     assert text.count("`risk_limits.slowdown_mean` sets that limit") == 1
     assert "is better" not in text
 
@@ -208,11 +208,12 @@ def test_a_secondary_row_needs_only_equal_work():
     assert comparison.frame["comparable"].all()
 
 
-def test_a_broken_rule_is_named_before_the_result():
+def test_a_broken_rule_is_named_in_place_of_the_result():
     rules = {"mine": Rules((Violation("gangs", "2 gangs ran below their quorum"),))}
     comparison = study(mine={"energy": 77}, rules=rules)
     assert verdicts(comparison) == {"mine": "incomparable"}
-    assert str(comparison.answer).startswith("mine broke a rule on gangs that default kept (2 gangs ran below")
+    assert str(comparison.answer).startswith("mine cannot be compared with default in energy")
+    assert "it broke a rule on gangs that default kept (2 gangs ran below" in str(comparison.answer)
     assert (
         comparison.row("mine", "demo", "energy")["why_incomparable"] == "mine broke a rule on gangs that default kept"
     )
@@ -221,7 +222,9 @@ def test_a_broken_rule_is_named_before_the_result():
 def test_less_work_is_stated_with_the_result_and_its_key():
     text = str(study(mine={"energy": 77}, work={"mine": Work(0.8, 0.8)}).answer)
     assert text.count("did less work than default (80.0% vs 100.0% of the requested resource-seconds)") == 1
-    assert "No winner, since the two are incomparable; `risk_limits.work_done` sets that limit." in text
+    assert (
+        text.startswith("mine cannot be compared with default") and "`risk_limits.work_done` sets that limit." in text
+    )
 
 
 @pytest.mark.parametrize(
@@ -247,14 +250,14 @@ def test_limits_do_not_choose_the_rival():
 
 def test_only_a_loss_to_the_best_rival_is_corrected_for_their_number():
     rivals = {f"rival{number}": {"energy": 90 + number} for number in range(7)}
-    ahead, behind = (study(mine={"energy": energy}, **rivals).answer.matchups[-1].result for energy in (77, 95))
+    ahead, behind = (study(mine={"energy": energy}, **rivals).answer.matchups[-1].result for energy in (77, 99))
     assert (ahead.verdict, ahead.decision.variants) == ("better", 1)
     assert behind.decision.variants == 7 and behind.decision.p_variants >= behind.typical.p
 
 
 def test_the_only_policy_that_meets_the_users_limits_is_named_first():
-    policies = {"mine": {"energy": 77, "job_wait_mean": 10}, "other": {"energy": 70, "job_wait_mean": 90}}
-    assert str(study(**policies, limits={"job_wait_mean": 20}).answer).startswith("Only mine meets your limits.")
+    policies = {"mine": {"energy": 77, "job_wait_mean": 5}, "other": {"energy": 70, "job_wait_mean": 90}}
+    assert str(study(**policies, limits={"job_wait_mean": 7}).answer).startswith("Only mine meets your limits.")
     assert "meets your limits" not in str(study(**policies, limits={"job_wait_mean": 200}).answer)
 
 
@@ -273,5 +276,5 @@ def test_a_limit_that_is_broken_in_one_setting_makes_the_overall_gain_a_trade_of
         for load, slowdown in (("low", 1), ("high", 2))
     }
     answer = invented(grid, primary=["energy"], focus=["mine"]).answer
-    assert answer.grid_results[0].difference.verdict == "trade-off"
+    assert answer.grid_results[0].result.verdict == "trade-off"
     assert str(answer).count("breaks the limit on mean slowdown on high") == 1

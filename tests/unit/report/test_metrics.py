@@ -103,12 +103,12 @@ EXPECTED = [
     ("allocation weighs by time to the horizon", "allocation_mean", "cpu", 10.0),
     ("allocation at the end", "allocation_final", "memory", 40.0),
     ("the peak", "allocation_max", "cpu", 100 / 6),
-    # Of the 40 s in which pods arrive, one core is held for 23 s, two on different nodes for 9 s, and two on one for 6.
-    ("imbalance over time", "imbalance_mean", "cpu", 100 * (23 + 9 + 2 * 6) / 40 * 2**0.5 / 12),
+    # One core is held for 64 s, two on different nodes for 9 s, and two on one for 19 s. The cores are the weights.
+    ("imbalance over time", "imbalance_mean", "cpu", 100 * (64 + 2 * 9 + 2 * 19 * 2) / 120 * 2**0.5 / 12),
     ("imbalance at the end", "imbalance_final", "cpu", 20.0),
     ("the highest imbalance", "imbalance_max", "cpu", 100 * 2**0.5 / 6),
     ("the most that was stranded", "stranded_max", "cpu", 30.0),
-    ("stranded over time", "stranded_mean", "cpu", 15.0),
+    ("stranded over time", "stranded_mean", "cpu", (30 * 68 + 10 * 34) / 120),
     ("stranded at the end", "stranded_final", "memory", 50.0),
     ("two of three nodes held a pod", "nodes_used", "", 2),
 ]

@@ -24,7 +24,8 @@ def test_states_follow_nodes_that_leave_and_rejoin():
     run = small_run(pods, nodes, end_us=100)
     expected = {"allocation": held.sum(0) / np.nansum(capacity, 0), "imbalance": np.nanstd(held / capacity, 0)}
     for name, series in expected.items():
-        assert all_metrics()[f"{name}_mean"](run) == {"cpu": pytest.approx(100 * series.mean(), abs=1e-4)}
+        mean = np.average(series, weights=held.sum(0) if name == "imbalance" else None)
+        assert all_metrics()[f"{name}_mean"](run) == {"cpu": pytest.approx(100 * mean, abs=1e-4)}
         assert all_metrics()[f"{name}_max"](run) == {"cpu": pytest.approx(100 * series.max(), abs=1e-4)}
 
 

@@ -381,7 +381,7 @@ def test_the_terminal_table_fits(found: Comparison, found_inflated: Comparison, 
         text = console.export_text()
         assert max(len(line.rstrip()) for line in text.splitlines()) <= width
         assert "Unscheduled pods" in text and "free-memory" in text
-        assert ("worse" if comparison is found else "too few replicates") in " ".join(text.split())
+        assert ("worse" if comparison is found else "may be chance") in " ".join(text.split())
 
 
 def test_an_unwritable_directory_is_one_message(tmp_path: Path) -> None:

@@ -80,7 +80,7 @@ def test_offered_load_is_that_of_the_measured_jobs() -> None:
 
 
 def test_the_headline_counts_windows(windows: Comparison) -> None:
-    assert finding(windows) == Mentions("Too few replicates", MINE, "wins 2 of 3 windows")
+    assert finding(windows) == Mentions("may be chance", MINE, "ahead of default in 2 of 3 windows", "needs 6 windows")
     row = windows.row(MINE, "workload", "pending_mean")
     assert row["diff"] == pytest.approx(-8 / 3)
     assert row["method"] == "t" and row["lo"] < 0 < row["hi"]
@@ -94,7 +94,7 @@ def test_a_window_without_jobs_is_reported(tmp_path: Path) -> None:
     assert not comparison.failed_metrics
     row = comparison.row(MINE, "workload", "pending_mean")
     assert (row["n"], row["diff"]) == (1, -1) and "not defined in 1 of 2 pairs" in row["note"]
-    assert "One replicate, no CI" in write_report(tmp_path, comparison=comparison, figures=False).read_text()
+    assert "which was not tested" in write_report(tmp_path, comparison=comparison, figures=False).read_text()
 
 
 def test_the_area_under_the_queue_length_is_the_total_wait(windows: Comparison) -> None:

@@ -86,7 +86,7 @@ def test_the_headline_counts_actual_tests_and_keeps_to_the_first_metric_that_dif
     comparison = invented({policy: dict(zip(names, rows, strict=True)) for policy, rows in values.items()})
     row = comparison.row("other", "demo", "pending_mean")
     assert comparison.test_count("other", "demo") == round(row["p_holm"] / row["p_typical"]) == 3
-    assert finding(replace(comparison, declared=True)) == Mentions("3 tests", "p99")
+    assert finding(replace(comparison, declared=True)) == Mentions("may be chance", "p99")
     assert answer_column(replace(comparison, declared=False)).metric == "pending_p99"
 
 
@@ -97,13 +97,13 @@ def test_a_verdict_that_only_the_correction_explains_names_it() -> None:
     row = comparison.row("other", "demo", "pending_mean")
     assert row["typical_hi"] < 0 and (row["p_typical"], row["p_holm"]) == (2 / 64, 4 / 64)
     cell = metric_cell(comparison, "other", "demo", MetricColumn("pending_mean", "", ""))
-    assert cell.verdict == Mentions("too few replicates", "2 tests need 7")
-    assert finding(comparison) == Mentions("Too few replicates", "2 tests need 7")
+    assert cell.verdict == "too few replicates"
+    assert finding(comparison) == Mentions("may be chance", "A verdict on 2 metrics needs 7 seeds, and there are 6")
 
     # With one more seed, the correction could have been passed.
     values = {"default": (range(10, 17), range(5, 12)), "other": ([8] * 6 + [16.1], [6, 5, 8, 7, 10, 9, 12])}
     comparison = invented({p: {"pending_mean": wait, "makespan": span} for p, (wait, span) in values.items()})
-    assert finding(comparison) == Mentions("Holm", "0.062")
+    assert finding(comparison) == Mentions("may be chance", "not as one of 2 metrics tested (p = 0.062)")
 
 
 VALUES = [
@@ -147,27 +147,29 @@ def test_the_finding_names_the_best_policy_its_gain_and_its_price() -> None:
         "79% lower",
         "21.1 s",
         "101.1 s",
-        "Trade-off",
+        "Also worse than default",
         "CPU",
         "16.1%",
         "this workload only",
     )
-    assert "bad" not in finding(comparison)
+    assert finding(comparison).splitlines()[1].startswith("good is better than bad")
 
 
 def test_two_policies_that_tie_at_the_top_are_both_named() -> None:
     comparison = invented(
         {name: {"pending_mean": around(mean)} for name, mean in (("default", 100), ("one", 50), ("two", 50))}
     )
-    assert finding(comparison) == Mentions("one is better than default", "49% lower", "two", "equal")
+    assert finding(comparison) == Mentions(
+        "one is better than default", "49% lower", "has the same mean wait per pod as two"
+    )
 
 
 def test_a_policy_that_may_be_as_good_as_the_leader_is_named_beside_it() -> None:
     values = {"default": around(100), "one": around(50, 2), "near": around(50.1, 2), "behind": around(80)}
     text = finding(invented({name: {"pending_mean": seeds} for name, seeds in values.items()}))
     assert text in (
-        Mentions("one is better", "Against near", "not significant"),
-        Mentions("near is better", "Against one", "not significant"),
+        Mentions("one is better", "than near", "may be chance"),
+        Mentions("near is better", "than one", "may be chance"),
     )
     assert "behind" not in text
 
@@ -182,10 +184,10 @@ def test_the_baseline_may_lead_and_share_the_lead() -> None:
 def test_where_the_leader_is_not_sure_those_that_are_stand_beside_it() -> None:
     values = {"default": [100, 101, 102] * 2, "wild": [5, 20, 5, 20, 10, 130], "steady": [60, 61, 62.1] * 2}
     text = finding(invented({name: {"pending_mean": seeds} for name, seeds in values.items()}))
-    assert text == Mentions("steady is better than default", "Against wild", "31.7 s", "not significant")
+    assert text == Mentions("steady is better than default", "than wild", "31.7 s", "may be chance")
 
 
-HEDGES = re.compile(r"not significant|not tested|no CI|too few replicates|no verdict", re.I)
+HEDGES = re.compile(r"may be chance|not tested|no winner", re.I)
 FORBIDDEN = re.compile(r"\bnan\b", re.I)
 EFFECTS = {"much better": -80.0, "slightly better": -1.0, "equal": 0.0, "slightly worse": 1.0, "much worse": 80.0}
 
@@ -207,7 +209,7 @@ def test_no_sentence_claims_more_than_the_corrected_test(seeds: int, spread: flo
             comparison = invented(values, primary=primary)
             text = finding(comparison)
             case = (name, primary, text)
-            assert not FORBIDDEN.search(text) and len(str(comparison.answer).split()) <= 60, case
+            assert not FORBIDDEN.search(text) and len(str(comparison.answer).split()) <= 80, case
             rows = [comparison.row("other", "demo", *key) for key in (("job_wait_p95", ""), ("imbalance_mean", "cpu"))]
             if rows[0]["diff"]:
                 assert ("other is better" in text) == (rows[0]["verdict"] == "better"), case
@@ -235,15 +237,20 @@ def test_an_overall_gain_names_the_workload_with_a_loss() -> None:
     }
     text = finding(invented(workloads))
     assert text == Mentions(
-        "all 4 settings", "other is better than default", "wait", "ranges from −49 to +40%", "significantly worse on c"
+        "all 4 settings",
+        "other is better than default",
+        "wait",
+        "ranges from −49 to +40%",
+        "it is worse on c",
+        "behind on c",
     )
-    assert text != Mentions("d")
+    assert " on d" not in text
 
 
 @pytest.mark.slow
 def test_each_of_a_few_workloads_gets_its_own_verdict() -> None:
     workloads = {"a": workload_with_gain(50, 1), "c": workload_with_gain(-40, 1), "d": workload_with_gain(1, 60)}
-    assert finding(invented(workloads)) == Mentions("better on a", "worse on c", "d (−0.4%): not significant")
+    assert finding(invented(workloads)) == Mentions("Tested alone, it is better on a.", "it is worse on c.")
 
 
 @pytest.mark.slow

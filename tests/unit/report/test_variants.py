@@ -61,7 +61,7 @@ def test_a_lucky_variant_wins_alone_but_not_among_five():
     swept = compared({"base": BASE, "lucky": LUCKY} | twins(4))
     row = swept.row("lucky", "demo", NODES)
     assert row["verdict"] == "undecided" and row["p_holm"] == alone["p_holm"] < 0.05 < row["p_variants"]
-    assert "correction for 5 variants" in str(swept.answer)
+    assert "not as one of 5 policies tried" in str(swept.answer)
 
 
 def test_a_clear_gain_wins_among_nine_variants_on_eight_replicates():
@@ -118,21 +118,28 @@ def test_a_cheap_variant_that_did_less_work_is_not_chosen_and_dominates_nothing(
 def test_a_lead_over_a_rival_names_its_cost():
     nodes = {"base": 2 * BASE, "rival": 1.2 * BASE, "mover": BASE}
     words = headline(compared(nodes, {"lost_pods": [0, 10, 108]}, focus=["mover"]).answer)
-    assert words.lead.startswith("mover is better than rival") and "(108 against 0; rival: 10)" in words.lead
-    assert len(words.lead.splitlines()) == 3 and words.lead.count("33.5") == 1 and not words.others
+    openings = [line.partition(":")[0] for line in words.lead.splitlines()]
+    assert openings == ["mover is better than base", "mover is better than rival", "Also worse than base"]
+    assert "(108 against 0)" in words.lead and not words.others
+
+
+def test_a_regression_against_a_rival_alone_is_named():
+    nodes = {"base": 2 * BASE, "rival": 1.2 * BASE, "mover": BASE}
+    summary = str(compared(nodes, {"lost_pods": [200, 10, 108]}, focus=["mover"]).answer)
+    assert "Also worse than rival: 98 more interrupted pods (108 against 10)." in summary
 
 
 def test_several_policies_under_study_get_a_sentence_each():
     nodes = {"base": BASE, "a": 0.8 * BASE, "b": BASE * (1 + WOBBLE), "c": 1.3 * BASE}
-    first, second, third = headline(
+    first, regression, second, third, *_ = headline(
         compared(nodes, {"lost_pods": [0, 7, 0, 0]}, focus=list("abc")).answer
     ).lead.splitlines()
-    assert "a is better" in first and "7 against 0" in first
-    assert second.startswith("Not significant") and "c is worse" in third
+    assert "a is better" in first and regression.startswith("a is also worse than base: 7 more")
+    assert second.startswith("b has") and "may be chance" in second and "c is worse" in third
 
 
 @pytest.mark.parametrize(
-    ("factor", "is_named"), [(1.0001, False), (1.02 + 2 * WOBBLE, False), (1.02, True), (1.1 + 10 * WOBBLE, True)]
+    ("factor", "is_named"), [(1.009, False), (1.02 + 2 * WOBBLE, False), (1.02, True), (1.1 + 10 * WOBBLE, False)]
 )
 def test_noise_is_in_the_table_but_not_in_the_headline(factor, is_named):
     answer = compared({"base": BASE, "mine": BASE / 2}, {"deadline_misses": [BASE / 10, BASE / 10 * factor]}).answer
@@ -219,7 +226,7 @@ def test_a_sweep_reads_the_same_in_every_form():
 
     assert data_of(result.plot("trade_off"))["standing"].tolist() == 2 * ["dominated"] + 3 * ["not dominated"]
     sweep = result.plot("sweep-ssd")
-    assert data_of(sweep)["panel"].unique().tolist() == ["Nodes in use", "Preferences met (%)"]
+    assert data_of(sweep)["panel"].unique().tolist() == ["Node-hours (h)", "Preferences met (%)"]
     assert not re.search(r">\de\+\d<", sweep.svg(7))
     assert not jct_section(comparison, comparison.workloads[0]).is_open
 

@@ -56,12 +56,13 @@ def test_small_gains_in_most_draws_and_a_few_large_losses_name_no_winner():
     assert Reason.OPPOSITE_MEANS in finding(comparison) and "is better" not in finding(comparison)
 
 
-@pytest.mark.parametrize(("factor", "opening"), [(0.5, "\nTrade-off: "), (2, "\nIt also has ")])
-def test_a_loss_is_a_cost_only_beside_a_gain(factor, opening):
+@pytest.mark.parametrize("factor", [0.5, 2])
+def test_a_regression_has_its_size_and_is_no_trade_off(factor):
     waits = 100.0 + np.arange(8)
     fifo = {"job_wait_mean": waits, "moved_pods": 2 * waits}
     comparison = invented({"fifo": fifo, "it": {"job_wait_mean": factor * waits, "moved_pods": 4 * waits}})
-    assert f"{opening}more moved pods (414 against 207)." in str(comparison.answer)
+    assert "\nAlso worse than fifo: 100% more moved pods (414 against 207)." in str(comparison.answer)
+    assert "trade-off" not in str(comparison.answer).lower()
 
 
 def test_enough_replicates_that_mostly_tie_are_not_called_too_few():
@@ -69,7 +70,7 @@ def test_enough_replicates_that_mostly_tie_are_not_called_too_few():
     lower = waits * np.repeat([0.5, 1], [3, 9])
     comparison = invented({"fifo": {"job_wait_mean": waits}, "it": {"job_wait_mean": lower}})
     assert (wait_row(comparison)["verdict"], wait_row(comparison)["p_typical"]) == ("undecided", 2 / 2**3)
-    assert "ties in 9" in finding(comparison) and "too few" not in finding(comparison)
+    assert "equal in 9" in finding(comparison) and "needs 6 seeds that differ" in finding(comparison)
 
 
 @pytest.mark.parametrize("ties", [0, 3])
@@ -77,8 +78,8 @@ def test_the_summary_says_that_the_typical_change_leaves_out_ties(ties):
     waits = 100.0 + np.arange(8 + ties)
     lower = waits * np.concatenate([np.linspace(0.5, 0.6, 8), np.ones(ties)])
     comparison = invented({"fifo": {"job_wait_mean": waits}, "it": {"job_wait_mean": lower}})
-    assert "typically by" in finding(comparison)
-    assert ("where they differ" in finding(comparison)) == bool(ties)
+    assert "95% CI per seed" in finding(comparison)
+    assert ("per seed that differs" in finding(comparison)) == bool(ties)
 
 
 class Superstitious:

@@ -127,10 +127,10 @@ def hold_early_jobs(policies, **keys):
 def test_a_lead_that_the_whole_replay_reverses_names_no_winner(keys):
     result = hold_early_jobs({"fifo": "Fifo"}, **keys)
     text = " ".join(repr(result).split())
-    assert "No winner in mean job wait" in text and "ahead" not in text and "exact" not in text
+    assert "there is no winner" in text and "ahead" not in text and "exact" not in text
     # The waits add up to 2,800 + 22,320 s under fifo, and to 42,800 + 5,520 s under hold.
     whole = "48% lower" if "baseline" in keys else "92% higher"
-    assert f"Over all jobs, with those that are not measured, it has {whole} mean job wait" in text
+    assert f"Over all jobs, it has {whole} mean job wait" in text
     row = result.comparison.frame.query("metric == 'job_wait_mean'").iloc[0]
     assert (
         row["verdict"] == "untested" and f"over all jobs: {'−48.0' if 'baseline' in keys else '+92.4'}%" in row["note"]
@@ -150,14 +150,14 @@ def test_the_leader_of_the_windows_must_also_beat_the_other_policies_on_the_whol
 def test_a_tie_in_the_windows_does_not_hide_a_difference_outside_them():
     policies, keys = {"hold": delay(before_s=1), "fifo": "Fifo"}, {"replicates": {"windows": 2, "warm_up": "50s"}}
     text = finding(evaluate(policies, 200 * np.arange(5), **keys).comparison)
-    assert "not measured, it has 100% lower mean job wait" in text and "No policy does better" not in text
+    assert "Over all jobs, it has 100% lower mean job wait" in text and "No policy does better" not in text
 
 
 @pytest.mark.slow
 def test_the_whole_replay_is_stated_for_each_workload():
     axes = {"cluster": {"a": {}, "b": {}}}
     text = finding(hold_early_jobs({"fifo": "Fifo"}, replicates={"windows": 2}, seed=[2], axes=axes).comparison)
-    assert "On a and b, the change is in the measured jobs only" in text
+    assert "over both settings" in text and "the jobs that are not measured offset it" in text
 
 
 @pytest.mark.slow
@@ -237,4 +237,4 @@ def test_compare_prints_its_verdict_first_and_draws_figures_on_request(overloade
 
 def test_one_replicate_on_several_workloads_is_not_called_not_significant():
     comparison = invented({w: {"a": {"job_wait_mean": [1.0]}, "b": {"job_wait_mean": [9.0]}} for w in ("x", "y")})
-    assert "x (+800.0%) and y (+800.0%): one replicate" in str(comparison.answer)
+    assert "over both settings (9.00 s against 1.00 s), which was not tested" in str(comparison.answer)

@@ -114,20 +114,20 @@ def test_a_gain_from_less_work_is_incomparable_in_either_direction():
     assert found.answer.policies == ["good"] and [bar.policy for bar in found.answer.bars] == ["lazy"]
     found = invented(waits(lazy=1, good=50), work={"lazy": Work(0.5, 0.5)})
     assert list(found.frame["verdict"]) == ["incomparable"]
-    assert "No winner" in finding(found)
+    assert "cannot be compared" in finding(found)
 
 
 def test_nobody_leads_if_each_did_less_than_the_other():
     found = invented(waits(a=100, b=1), work={"a": Work(0.5, 0.9), "b": Work(0.9, 0.5)})
     assert not found.answer.is_baseline_best and [bar.policy for bar in found.answer.bars] == ["a", "b"]
-    assert "No winner" in finding(found)
+    assert "cannot be compared" in finding(found)
 
 
 @pytest.mark.slow
 def test_less_work_ranks_last():
     found = invented({name: waits(base=100, lazy=1, good=50) for name in "abcde"}, work={"lazy": Work(0.5, 0.5)})
     assert list(ranks(found, WAIT).policies) == ["good", "base", "lazy"]
-    assert finding(found).count("lazy") == 1
+    assert found.answer.policies == ["good"]
 
 
 def test_a_horizon_excuses_neither_lost_nor_refused_jobs():
@@ -147,16 +147,18 @@ def test_a_horizon_excuses_neither_lost_nor_refused_jobs():
         (
             {"mine": 50, "other": 46},
             {"other": Work(0.5, 0.5)},
-            "\nmine and other are incomparable in mean wait per pod, since other did less work than mine.",
+            "other did less work than mine",
         ),
         (
             {"mine": 46, "other": 50},
             {"base": Work(0.5, 0.5), "mine": Work(0.5, 0.5)},
-            "No winner: mine and other are incomparable in mean wait per pod, since mine did less work than other.",
+            "it did less work than other",
         ),
     ],
 )
-def test_an_incomparable_rival_gets_a_reason_and_no_number(means, work, sentence):
+def test_an_incomparable_rival_gets_a_reason_and_no_change(means, work, sentence):
     text = str(invented(waits(base=100, **means), work=work, focus=["mine"]).answer)
-    assert sentence in text
+    assert (
+        text.splitlines()[1].startswith("mine cannot be compared with other in mean wait per pod") and sentence in text
+    )
     assert "8%" not in text and "8.0%" not in text and "8.7%" not in text

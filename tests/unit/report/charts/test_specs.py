@@ -167,4 +167,4 @@ def test_an_untested_lead_with_less_work_is_marked_in_the_figure():
     values = {"default": {WAIT: [100]}, "mine": {WAIT: [50]}}
     comparison = invented({"a": values, "b": values}, work={"mine": Work(0.5, 0.5)})
     (figure,) = by_policy.over_workloads(comparison)
-    assert set(data_of(figure)["verdict"]) == {"incomparable"}
+    assert set(data_of(figure)["result"]) == {"incomparable"}
