@@ -51,7 +51,9 @@ def draw_jobs(seed, number=10, hours=6, cpu=2):
 
 
 def with_stray(jobs, submit):
-    return pd.concat([jobs, pd.DataFrame([{"job": "stray", "submit": submit, "run": 10, "cpu": 1}])]).sort_values("submit")
+    return pd.concat([jobs, pd.DataFrame([{"job": "stray", "submit": submit, "run": 10, "cpu": 1}])]).sort_values(
+        "submit"
+    )
 
 
 def compared(base, mine, workload, **keys):

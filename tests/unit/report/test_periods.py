@@ -58,14 +58,14 @@ def test_the_change_is_the_whole_replays_and_the_test_is_over_periods():
 def test_no_verdict_contradicts_the_whole_replay():
     row = row_of(evaluate(pairs([(300, 600), *[(10, 1)] * 11])))
     assert row["p_typical"] < 0.05 and row["typical"] < 0 < row["diff"]
-    assert (row["verdict"], row["note"]) == ("undecided", Reason.OPPOSITE_REPLAY)
+    assert (row["verdict"], row["note"]) == ("undecided", Reason.OPPOSITE_MEANS)
 
 
 def test_the_screen_says_why_a_rival_has_no_verdict(capsys):
     policies = {"oldest": "Fifo", "mine": {}, "newest": Newest}
     comparison = evaluate(pairs([(300, 600), *[(10, 1)] * 11]), policies, focus=["mine"])
     Console(width=200).print(one_screen(comparison, 200))
-    assert f"newest: no verdict, because {Reason.OPPOSITE_REPLAY}" in capsys.readouterr().out
+    assert f"newest: no verdict, because {Reason.OPPOSITE_MEANS}" in capsys.readouterr().out
 
 
 def test_a_backlog_that_outlasts_the_periods_gives_no_verdict():
@@ -76,7 +76,7 @@ def test_a_backlog_that_outlasts_the_periods_gives_no_verdict():
 
 def test_a_suspended_job_waits_when_it_is_suspended():
     # The first job waits from 900 to 1,300 s, and its period ends at 1,000 s.
-    jobs = pd.DataFrame({"submit": [0, 900, 12_000], "run": [5000, 400, 1], "cpu": 1, "mem_gb": 1})
+    jobs = pd.DataFrame({"submit": [0, 900, 12_000], "run": [5000, 400, 100], "cpu": 1, "mem_gb": 1})
     replay = {"estimates": "run-time", "expand": "pods"}
     periods = evaluate(jobs, ["ShortestRemainingTime"], replay=replay, on_preemption="resume").results.finished
     waits = period_waits(RunTables(periods[0]).replay, periods)

@@ -63,7 +63,7 @@ def windows() -> Comparison:
         ((10, 20), "allocation_mean", 100 * (2 * 5 + 8) / 40),
         ((10, 20), "goodput", 100 * (2 * 5 + 8) / 40),
         ((10, 20), "allocation_max", 75),
-        ((10, 20), "stranded_mean", 20),
+        ((10, 20), "stranded_mean", (10 * (2 * 5 + 3) + 30 * 5) / 18),
         ((10, None), "pending_mean", 6),
         ((50, 150), "allocation_mean", 50),
         ((50, 150), "job_completion_mean", math.nan),

@@ -86,7 +86,7 @@ def test_the_headline_counts_actual_tests_and_keeps_to_the_first_metric_that_dif
     comparison = invented({policy: dict(zip(names, rows, strict=True)) for policy, rows in values.items()})
     row = comparison.row("other", "demo", "pending_mean")
     assert comparison.test_count("other", "demo") == round(row["p_holm"] / row["p_typical"]) == 3
-    assert finding(replace(comparison, declared=True)) == Mentions("may be chance", "p99")
+    assert finding(replace(comparison, declared=True)) == Mentions("p99", "may be chance")
     assert answer_column(replace(comparison, declared=False)).metric == "pending_p99"
 
 
