@@ -46,9 +46,8 @@ def test_slowdown_is_over_the_time_alone_and_run_time_over_that_of_the_trace(slo
 def test_usage_is_a_mean_over_time(slowed: Comparison) -> None:
     assert slowed.mean("default", "demo", "used", "cpu") == pytest.approx(50)
     # The overloaded time is divided by the planned time, which both policies share.
-    shares = []
-    for run in slowed.runs["demo"]["default"]:
-        shares.append(20 * 0.75 * run.t_end_us / measured_time(slowed.tables(run)).length_us)
+    runs = slowed.runs["demo"]["default"]
+    shares = [20 * 0.75 * run.t_end_us / measured_time(slowed.tables(run)).length_us for run in runs]
     assert slowed.mean("default", "demo", "overloaded_time") == pytest.approx(np.mean(shares), rel=1e-3)
     assert slowed.row("packing", "demo", "overloaded_time")["relative"] > 0
 

@@ -10,7 +10,6 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.report import all_metrics, compare, open_results
-from ksched.report.analysis.comparison import compare
 from ksched.report.analysis.precision import judge, parse_target
 from ksched.report.answer import validity
 from ksched.report.statistics.signed_ranks import typical_change

@@ -237,11 +237,10 @@ def test_an_overall_gain_names_the_workload_with_a_loss() -> None:
     }
     text = finding(invented(workloads))
     assert text == Mentions(
-        "all 4 settings",
-        "other is better than default",
+        "other is better than default over all 4 settings",
         "wait",
         "ranges from −49 to +40%",
-        "it is worse on c",
+        "and worse on c",
         "behind on c",
     )
     assert " on d" not in text
@@ -250,7 +249,7 @@ def test_an_overall_gain_names_the_workload_with_a_loss() -> None:
 @pytest.mark.slow
 def test_each_of_a_few_workloads_gets_its_own_verdict() -> None:
     workloads = {"a": workload_with_gain(50, 1), "c": workload_with_gain(-40, 1), "d": workload_with_gain(1, 60)}
-    assert finding(invented(workloads)) == Mentions("Tested alone, it is better on a.", "it is worse on c.")
+    assert finding(invented(workloads)) == Mentions("Tested alone, it is better on a, and worse on c.")
 
 
 @pytest.mark.slow
@@ -264,7 +263,7 @@ def test_ranks_name_all_who_lead() -> None:
     found = ranks(comparison, answer_column(comparison))
     assert found.workloads == 8 and found.policies[-1] == "default" and found.ranks[-1] == 3.0
     assert finding(comparison) == Mentions(
-        "all 8 settings", "one is better than default", "one has the best value", "not significantly ahead of two"
+        "one is better than default over all 8 settings", "as two", "it depends on the load", "behind on t0"
     )
     few = invented({"t0": workload(0), "t1": workload(1)})
     assert ranks(few, answer_column(few)) is None

@@ -85,13 +85,13 @@ def stated(case, policy, metric):
 def test_a_report_names_no_winner(name):
     row, text = stated(*CHEATS[name])
     assert row["diff"] < 0 and row["comparable"] and "over all jobs: " in row["note"]
-    assert text.startswith("No winner") and "Over all jobs" in text
+    assert "there is no winner" in text and "Over all jobs" in text
 
 
 @pytest.mark.parametrize("name", [*HONEST, "horizon"])
 def test_a_report_lets_an_honest_policy_lead(name):
     row, text = stated(*HONEST.get(name, (mixed_horizon, "ShortestJobFirst", "job_wait_mean")))
-    assert row["diff"] < 0 and "all jobs" not in row["note"] + text and "No winner" not in text
+    assert row["diff"] < 0 and "all jobs" not in row["note"] + text and "no winner" not in text
 
 
 def objective_values(case, policy, metric):
