@@ -6,8 +6,8 @@ import numpy as np
 import pandas as pd
 
 from ksched.common import nouns
+from ksched.common.value_text import date_text, duration_text, number_text
 from ksched.traces.analysis.load import requests
-from ksched.traces.jobs.first_rows import date_text, duration_text, number_text
 from ksched.traces.trace import Trace, column, valid
 from ksched.units import RESOURCE_UNITS, US_PER_HOUR
 

@@ -163,8 +163,8 @@ def convert(
     key: prometheus_options.Key = None,
 ) -> None:
     """Convert a public trace, or a cluster's Prometheus data, snapshot, recording or audit log, into a trace."""
+    from ksched.cli.converted_rows import converted_readings
     from ksched.traces import write_trace
-    from ksched.traces.jobs.first_rows import converted_readings
     from ksched.traces.kubernetes.chosen_annotations import keeping_annotations
     from ksched.traces.kubernetes.recorded import is_cluster
     from ksched.traces.sources import PROMETHEUS, read_format

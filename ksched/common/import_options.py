@@ -12,6 +12,9 @@ from typing import Any, NamedTuple
 from ksched.common.shell import quoted
 from ksched.errors import InputError, PluginError
 
+EVERY_COLUMN = "*"
+"""Among the ``drop_columns``, it stands for all own columns."""
+
 
 class ImportOption(NamedTuple):
     """A keyword of ``from_jobs``, which is also a key of a trace in an experiment file.
@@ -77,7 +80,11 @@ IMPORT_OPTIONS = {
         ImportOption("preempt", bool | None, "whether higher priorities preempt; default: inferred"),
         ImportOption("drop_faulty", bool, "drop invalid rows, and dependencies on missing jobs"),
         ImportOption(
-            "drop_columns", list[str], "a column that is not kept for plugins, or * for all", "NAME", "drop-column"
+            "drop_columns",
+            list[str],
+            "a column that is not kept for plugins, nor named as unused; * for all",
+            "NAME",
+            "drop-column",
         ),
     )
 }

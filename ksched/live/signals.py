@@ -142,6 +142,9 @@ class SignalFiles:
         if contents is not self._contents:
             self._require_whole(contents, read.signals)
         notes = [note.text for note in read.notes]
+        for reading in read.readings:
+            columns = [column for column in reading.shown_columns() if column.signal]
+            notes += [f"{reading.name}, column {column.header}: read as {column.label}" for column in columns]
         signals = dict(read.signals)
         for name, signal in read.signals.items():
             if name == SPEED:

@@ -64,6 +64,8 @@ class TableRows:
     """``point`` or ``comma``; None: inferred per column."""
     notes: dict[str | WarningRecord, list[str]] = field(default_factory=dict)
     """Each inference or warning, with the columns it applies to. Shared with the tables derived from this one."""
+    roles: dict[str, str] = field(default_factory=dict)
+    """By key, what the import used a column for that has no meaning, such as a join. Shared like ``notes``."""
     conflicting: frozenset[str] = frozenset()
     """The keys of duplicate columns with different values. Reading one is an error."""
     parts: tuple[tuple[int, str], ...] = ()
@@ -121,6 +123,10 @@ class TableRows:
             if is_name and 2 * sum(map(is_value, cells)) > len(cells):
                 return
         raise missing_header(names, self.where, example)
+
+    def varies(self, name: str) -> bool:
+        """Return whether a column has more than one value. An empty cell counts as one."""
+        return column_key(name) in self.conflicting or len(self.text(name).unique()) > 1
 
     def note(self, name: str, text: str | WarningRecord) -> None:
         """Record an inference about a column."""

@@ -520,8 +520,6 @@ TABLES: dict[str, TableSchema] = {
 REQUIRED = tuple(name for name, table in TABLES.items() if table.required)
 
 _MAX_IGNORED = 10
-_COLUMN_LISTS = {"ignored-columns": "ignored columns", "own-columns": "own columns"}
-DROP_HINT = "kept for column(NAME), unless you give --drop-column NAME"
 
 JOINED_ROWS = "further rows of a pod, which were joined"
 """The key under which ``drops`` counts samples and containers, although they were used."""
@@ -585,7 +583,7 @@ class Manifest(Options):
         default_factory=dict, description="By published file, what each field was read as; empty if it was left out."
     )
     readings: tuple[Reading, ...] = Field(
-        default=(), description="The first rows of each of the user's tables, as they were read."
+        default=(), description="How each column of the user's tables was read, with its first rows."
     )
     changes: dict[str, int] = Field(
         default_factory=dict, description="What an import guessed or changed, with the number of rows."
@@ -670,11 +668,9 @@ class Manifest(Options):
 
 
 def _shortened(record: WarningRecord, first_ignored: bool) -> WarningRecord:
-    if record.kind not in _COLUMN_LISTS or len(record.names) <= _MAX_IGNORED:
+    if record.kind != "ignored-columns" or len(record.names) <= _MAX_IGNORED:
         return record
-    noun = _COLUMN_LISTS[record.kind]
     if first_ignored:
         first = nouns.first_of(record.names, _MAX_IGNORED)
-        text = f"{record.subject}, {noun}: {first} (all are in manifest.json)"
-        return replace(record, text=text + (f"; {DROP_HINT}" if record.kind == "own-columns" else ""))
-    return replace(record, text=f"{record.subject}: {len(record.names):,} {noun}", names=())
+        return replace(record, text=f"{record.subject}, ignored columns: {first} (all are in manifest.json)")
+    return replace(record, text=f"{record.subject}: {len(record.names):,} ignored columns", names=())

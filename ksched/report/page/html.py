@@ -319,12 +319,13 @@ def _unscheduled_table(comparison: Comparison, workload: str) -> Matrix:
 def _reading_table(reading: Reading) -> Matrix:
     """Show the first rows of a user's table, below what each column was read as."""
     title = f"How {reading.name} was read"
-    if any(column.option for column in reading.columns):
+    columns = reading.shown_columns()
+    if any(column.label.endswith("?") for column in columns):
         title += "; ? marks an assumed unit"
-    rows = [("read as", [Cell(column.meaning, tone="chosen") for column in reading.columns])]
-    first_rows = zip(*(column.values for column in reading.columns), strict=True)
+    rows = [("read as", [Cell(column.label, tone="chosen") for column in columns])]
+    first_rows = zip(*(column.values for column in columns), strict=True)
     rows += [("", list(map(Cell, values))) for values in first_rows]
-    return Matrix(title, [column.header for column in reading.columns], rows, "column")
+    return Matrix(title, [column.header for column in columns], rows, "column", reading.omission())
 
 
 def _failed_table(comparison: Comparison) -> Matrix:

@@ -249,8 +249,7 @@ def _apply_edits(trace: Trace, edits: TraceEdits, data: Path | None) -> Trace:
         if change.replaces_nodes:
             manifest = manifest.without_node_notes()
         manifest = manifest.with_notes(change.notes)
-        if change.reading is not None:
-            manifest = manifest.model_copy(update={"readings": (*manifest.readings, change.reading)})
+        manifest = manifest.model_copy(update={"readings": (*manifest.readings, *change.readings)})
         descriptions.append(f"{name}: {change.summary}")
         # After any other edit, the recorded times describe a different system.
         if edit not in (window, priced, with_signal_files):

@@ -92,7 +92,8 @@ def other_nodes(tables: Tables, manifest: Manifest, wanted: str, cluster: OwnClu
     result = with_signal_table(result, constants | timed)
 
     summary = f"{int(column(nodes, 'count').sum()):,} instead of {int(column(tables['nodes'], 'count').sum()):,}"
-    return Change(result, summary, notes=tuple(notes), reading=reading, replaces_nodes=True)
+    readings = () if reading is None else (reading,)
+    return Change(result, summary, notes=tuple(notes), readings=readings, replaces_nodes=True)
 
 
 def _unoffered(pods: pa.Table, nodes: pa.Table, manifest: Manifest) -> list[str]:
@@ -167,7 +168,9 @@ def with_signal_files(tables: Tables, manifest: Manifest, cluster: OwnCluster) -
     may_move = keys["move_jobs"] or is_public or manifest.replay_mode != "timestamp"
     attached = attach_signals(trace, keys["signals"], clock, keys["decimal"], manifest.epoch_unix_us or 0, may_move)
     result = with_signal_table(tables, attached.signals)
-    return Change(result, ", ".join(attached.signals), notes=attached.notes, later_us=attached.moved_us)
+    readings = tuple(reading.without_own(keys["drop_columns"]) for reading in attached.readings)
+    summary = ", ".join(attached.signals)
+    return Change(result, summary, notes=attached.notes, readings=readings, later_us=attached.moved_us)
 
 
 def unfit_pods(trace: Trace) -> list[WarningRecord]:

@@ -55,8 +55,8 @@ class Change(NamedTuple):
     """Whether every run repeats the summary."""
     warnings: tuple[str, ...] = ()
     """Further warnings that every run repeats."""
-    reading: Reading | None = None
-    """How a table was read."""
+    readings: tuple[Reading, ...] = ()
+    """How its tables were read."""
     later_us: int = 0
     """By how much the dates of the trace have moved."""
 

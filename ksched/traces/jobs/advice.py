@@ -24,7 +24,7 @@ from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.table_reader.cells import Clock, amounts, has_units
 from ksched.traces.table_reader.header_words import split_header, words_of
 from ksched.traces.table_reader.priorities import is_priority
-from ksched.traces.table_reader.usual_columns import Taken, assign, column_option, match_words, stated_unit
+from ksched.traces.table_reader.usual_columns import Taken, assign, column_option, stated_unit
 from ksched.traces.table_reader.vocabulary import (
     ALLOCATED,
     CAPACITY,
@@ -41,11 +41,6 @@ from ksched.traces.table_reader.vocabulary import (
 
 _SIZES = ("memory", "disk")
 _TIMES = ("submit", "start", "end")
-_EXPECTED_CELLS = {
-    "priority": "numbers (higher goes first)",
-    "deadline": "times",
-    **dict.fromkeys(("cpu", "memory", "gpu"), "amounts"),
-}
 _MAX_OFFERED = 3
 _MAX_PER_JOB = {"cpu": 4096, "gpu": 512}
 """The largest median that a column of cores or GPUs is believed to have."""
@@ -72,7 +67,7 @@ def suggestions(
         if name == "run" and "end" in taken:
             candidates = [key for key in ignored if _is_other_run_time(rows, key, taken)]
         option = f"nodes.{name}" if subject == "nodes" else name
-        if offer := _offer(option, rows, candidates, first_time) or _unreadable(option, rows, candidates):
+        if offer := _offer(option, rows, candidates, first_time):
             text = f"{subject}: no column is read as {name}; {offer}"
             yield WarningRecord("missing-column", text, name, names=answer_of(offer))
 
@@ -86,19 +81,6 @@ def _is_other_run_time(rows: TableRows, key: str, taken: Mapping[str, Taken]) ->
 def _as(rows: TableRows, name: str, key: str) -> Taken:
     """Return a column as ``--column`` would read it."""
     return assign(rows, [MEANINGS[name]], {name: rows.names[key]}, {})[name]
-
-
-def _unreadable(option: str, rows: TableRows, ignored: Collection[str]) -> str | None:
-    """Say what a column needs whose header has a meaning, but whose cells do not."""
-    if option not in _EXPECTED_CELLS:
-        return None
-    for key in ignored:
-        column = rows.names[key]
-        is_named = match_words(column, MEANINGS[option]) or (option == "priority" and suggests(option, column))
-        if is_named and len(cells := rows.text(key).drop_null().unique()) > 1:
-            remedy = f"write {_EXPECTED_CELLS[option]} and give {column_option(option, column)}"
-            return f"{column} has cells such as {cells[0].as_py()!r}; to use it, {remedy}"
-    return None
 
 
 def recorded_spans(rows: TableRows, taken: Mapping[str, Taken]) -> Array:

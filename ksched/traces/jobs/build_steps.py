@@ -24,6 +24,7 @@ from ksched.traces.jobs.exact_fits import cpu_scale, round_bytes, scale_cpu
 from ksched.traces.jobs.first_rows import job_reading, usage_reading
 from ksched.traces.jobs.gpu_memory import find_gpu_memory, request_gpu_memory
 from ksched.traces.jobs.identities import named_containers, with_containers, with_identities
+from ksched.traces.jobs.idle_columns import idle_fields, idle_meanings
 from ksched.traces.jobs.image_columns import with_job_images
 from ksched.traces.jobs.job_power import with_power
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows, job_rows
@@ -136,10 +137,13 @@ def collect_samples(jobs: JobRows, matched: MatchedJobs) -> Measured:
     for other in matched.usage_tables:
         taken, samples = read_usage(other, jobs, names)
         parts.append(samples)
-        readings.append(usage_reading(other.rows, taken, samples))
+        unread = [other.rows.names[key] for key in ignored_columns(other, taken)]
+        readings.append(usage_reading(other.rows, taken, samples, unread))
         assumed |= {column: other.rows.where for column in taken.values() if column.has_assumed_unit}
         columns |= {column.option: str(column) for column in taken.values()}
-        notes += [note for note in node_notes(other, taken, "usage") if jobs.clock.strict or note.rank > Rank.NOTE]
+        notes += [
+            note for note in node_notes(other, taken, "usage", unread) if jobs.clock.strict or note.rank > Rank.NOTE
+        ]
         sources += filter(None, [other.rows.source])
     if table.samples is not None:
         # What a usage table measures replaces the job table's samples, and is not added to them.
@@ -282,13 +286,20 @@ def build_tables(
 
 
 def first_rows(
-    jobs: JobRows, matched: MatchedJobs, nodes: BuiltNodes, measured: Measured, built: BuiltTables
+    jobs: JobRows,
+    matched: MatchedJobs,
+    listed: MatchedNodes | None,
+    nodes: BuiltNodes,
+    measured: Measured,
+    built: BuiltTables,
 ) -> tuple[Reading, ...]:
-    """Describe how the first rows of each table were read."""
+    """Record how the columns of each table were read."""
     assumed = {}
-    if matched.is_generic:  # a batch system's units are known
+    idle = {}
+    if matched.is_generic:  # a batch system's units are known, and its columns are no choice of the user's
         assumed = assumed_times(jobs, matched.taken) | assumed_amounts(jobs.taken, matched.taken)
-    of_jobs = job_reading(jobs, built.kept, assumed, nodes.cpu_scale)
+        idle = idle_fields(jobs.rows, matched.taken | jobs.taken, idle_meanings(jobs, listed is not None, built.tables))
+    of_jobs = job_reading(jobs, built.kept, assumed, nodes.cpu_scale).with_fields(idle)
     return tuple(filter(None, [of_jobs, nodes.reading, *measured.readings]))
 
 

@@ -1,4 +1,4 @@
-"""Say how the columns of a table were read, which were kept or ignored, and which of those may matter."""
+"""Say how the columns of a table were read, which were ignored, and which others may have a meaning."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ from ksched.traces.jobs.lifetimes import is_duration
 from ksched.traces.jobs.row_kinds import ignored_columns
 from ksched.traces.jobs.slurm import InputTable
 from ksched.traces.rows import TableRows
-from ksched.traces.schema import DROP_HINT
 from ksched.traces.table_reader.usual_columns import Taken, column_option, match_header, rival_columns
 
 _DECISIVE_MEANINGS = (*REQUESTS, "submit", "run", "deadline", "priority")
@@ -21,13 +20,10 @@ _DECISIVE_MEANINGS = (*REQUESTS, "submit", "run", "deadline", "priority")
 def column_notes(
     subject: str, table: InputTable, taken: Mapping[str, Taken], kept: Collection[str] = ()
 ) -> Iterator[WarningRecord]:
-    """List what was inferred about a table, and the columns without a meaning: those that were ``kept``, and others."""
+    """List what was inferred about a table, and the ignored columns. Those that were ``kept`` have their records."""
     rows = table.rows
     yield from reading_notes(subject, rows)
     ignored = ignored_columns(table, taken)
-    if names := tuple(rows.names[key] for key in ignored if rows.names[key] in kept):
-        text = f"{subject}, own columns: {', '.join(names)}; {DROP_HINT}"
-        yield WarningRecord("own-columns", text, subject, Rank.NOTE, names=names)
     if names := (*table.hidden, *(rows.names[key] for key in ignored if rows.names[key] not in kept)):
         text = f"{subject}, ignored columns: {', '.join(names)}"
         yield WarningRecord("ignored-columns", text, subject, Rank.NOTE, names=names)

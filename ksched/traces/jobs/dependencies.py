@@ -105,6 +105,8 @@ class _Reading(NamedTuple):
     jobs: Array
     names: JobNames
     scope: str | None = None
+    naming: Sequence[str] = ()
+    """The user's columns that name a task within its workflow."""
 
     def pairs(self, edges: Sequence[EdgeColumns]) -> list[tuple[int, int]]:
         """List the references that lead from one job to another, each by its first pair of jobs."""
@@ -150,7 +152,7 @@ def _by_task(rows: TableRows, taken: Mapping[str, Taken], scopes: Sequence[str],
     full_names = pa.array(map(qualified, workflows.to_pylist(), tasks.to_pylist()), pa.utf8())
     split = rows.with_columns({_WORKFLOW: workflows, _TASK: tasks, _FULL_NAME: full_names})
     jobs = codes(full_names)
-    return _Reading(split, jobs, _job_names(split, taken, jobs, full_names), _WORKFLOW)
+    return _Reading(split, jobs, _job_names(split, taken, jobs, full_names), _WORKFLOW, (*scopes, name))
 
 
 def _joined(rows: TableRows, columns: Sequence[str]) -> pa.Array:
@@ -223,6 +225,7 @@ def settle_dependencies(table: InputTable, taken: dict[str, Taken], listed: Edge
         elif workflows := _workflow_columns(table, taken):
             table.rows = table.rows.with_columns({_WORKFLOW: _joined(table.rows, workflows)})
             table.counted.add(_WORKFLOW)
+            table.rows.roles.update(dict.fromkeys(workflows, "workflow"))
         _warn_of_other_layouts(table, taken)
 
 
@@ -392,6 +395,7 @@ def _make_tasks_jobs(table: InputTable, taken: dict[str, Taken], reading: _Readi
     table.rows.note(
         (taken.get("task") or taken["job"]).column, "dependencies name tasks, so each is a job of its workflow"
     )
+    table.rows.roles.update(dict.fromkeys(map(column_key, reading.naming), "part of the name"))
     table.counted.update((_WORKFLOW, _TASK, _FULL_NAME))
     taken["job"] = Taken(MEANINGS["job"], _FULL_NAME)
 

@@ -22,7 +22,7 @@ from ksched.traces.jobs.build_steps import (
 from ksched.traces.jobs.daemon_sets import with_daemon_sets
 from ksched.traces.jobs.edges import read_edges
 from ksched.traces.jobs.import_notes import import_notes
-from ksched.traces.jobs.kept_columns import check_dropped
+from ksched.traces.jobs.kept_columns import check_dropped, check_present
 from ksched.traces.jobs.node_list import Proposal
 from ksched.traces.jobs.own_times import DECLARATIONS
 from ksched.traces.jobs.read_steps import ImportOptions, match_columns, read_job_table, read_node_table, separate_sheets
@@ -122,6 +122,7 @@ def from_jobs(
             batch system, or has start times but no evictions.
         drop_faulty: Drop and count invalid rows, such as an end before the start, and dependencies on missing jobs.
         drop_columns: Headers that are not kept as own columns: "NAME" in both tables, "nodes.NAME", or "*" for all.
+            The summary does not name them as unused. For a column of signals or usage, that is the only effect.
         manifest: Further manifest fields: source, licence, citation, drops.
 
     Returns:
@@ -164,7 +165,8 @@ def from_jobs(
     table = read_job_table(jobs, columns or {}, units, options)
     listed = read_node_table(nodes, run_times, table.table, options)
     matched = match_columns(table, usage, read_edges(edges, bandwidth, decimal), clock, options)
-    check_dropped(options.drop_columns, matched.rows, matched.taken, None if listed is None else listed.table.rows)
+    node_headers = {} if listed is None else listed.table.rows.names
+    check_dropped(options.drop_columns, matched.rows, matched.taken, node_headers)
     with offering_requests(matched.rows, ignored_columns(matched.table, matched.taken)):
         converted = convert_jobs(matched, listed, clock, options)
         measured = collect_samples(converted, matched)
@@ -178,10 +180,11 @@ def from_jobs(
     notes = import_notes(converted, matched, listed, machines, measured, built, options)
     description = describe(converted, matched, listed, machines, measured, options)
     if options.infers:
-        readings = first_rows(converted, matched, machines, measured, built)
+        readings = first_rows(converted, matched, listed, machines, measured, built)
         description = description.model_copy(update={"readings": readings})
 
     where = matched.rows.where
+    headers = list(matched.rows.names.values())
     meanings = set(converted.taken)
     tables = built.tables
     zero_us = converted.zero + converted.record_start
@@ -189,11 +192,16 @@ def from_jobs(
     trace = _finish(Trace.from_tables(description, tables, where), meanings, notes, options)
     if start is not None:
         trace = begin_at(trace, start)
-    if signals is None or (isinstance(signals, list | tuple) and not signals):
-        return trace
-    from ksched.traces.signals.attaching import with_signals  # that package uses the readers of this one
+    if signals is not None and (not isinstance(signals, list | tuple) or signals):
+        from ksched.traces.signals.attaching import with_signals  # that package uses the readers of this one
 
-    return with_signals(trace, signals, clock, decimal, zero_us, move_jobs)
+        trace = with_signals(trace, signals, clock, decimal, zero_us, move_jobs)
+    readings = trace.manifest.readings
+    headers += [column.header for reading in readings for column in reading.columns]
+    check_present(options.drop_columns, node_headers.values(), headers, where)
+    readings = tuple(reading.without_own(options.drop_columns) for reading in readings)
+    trace.manifest = trace.manifest.model_copy(update={"readings": readings})
+    return trace
 
 
 def _finish(trace: Trace, meanings: Collection[str], notes: list[WarningRecord], options: ImportOptions) -> Trace:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -16,7 +17,6 @@ from ksched.traces.jobs.assumed_units import assumed_times, check_assumed_times,
 from ksched.traces.jobs.build_steps import BuiltNodes, BuiltTables, Measured
 from ksched.traces.jobs.column_notes import column_notes, reading_notes
 from ksched.traces.jobs.consistency import beyond_limit, differs_from_recorded
-from ksched.traces.jobs.idle_columns import idle_columns, idle_gangs
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.jobs.lifetimes import endless_warning
 from ksched.traces.jobs.node_list import NodeFit
@@ -27,12 +27,14 @@ from ksched.traces.jobs.slurm import SACCT_HINT
 from ksched.traces.jobs.wide_usage import panel_warnings
 from ksched.traces.table_reader.cells import resource_columns
 from ksched.traces.table_reader.usage_headers import usage_offers
+from ksched.traces.table_reader.usual_columns import column_option
 from ksched.traces.table_reader.vocabulary import USED
 from ksched.traces.trace import Array, column
 
 _YEAR_US = 365.25 * 86400 * US_PER_S
 
 _IMPLAUSIBLE = "implausible-jobs"
+_GANG_HEADER = re.compile(r"(gang|(pod_?)?group)_?(id|name)?")
 
 
 def import_notes(
@@ -71,11 +73,11 @@ def import_notes(
         assumed = assumed_times(jobs, matched.taken)
         notes += run_time_doubts(jobs, assumed)
         check_assumed_times(jobs, assumed, table.units)
-        notes += idle_columns(jobs, matched, listed, built.tables)
+        notes += _unoffered_requests(jobs)
     if matched.is_generic and listed is not None:
         notes += selector_notes(jobs.rows, jobs.taken, ignored_columns(table, jobs.taken), nodes.table)
     if options.infers and options.gangs:
-        notes += idle_gangs(jobs)
+        notes += _idle_gangs(jobs)
     if matched.is_generic and not matched.has_usage_table:
         ignored = ignored_columns(table, jobs.taken)
         notes += panel_warnings(matched.rows, jobs.taken, ignored)
@@ -103,6 +105,34 @@ def _missing_requests(
     text = "the jobs request no CPU, memory or GPU that nodes have, so none has to wait"
     others = other_requests(jobs.rows, ignored_columns(matched.table, jobs.taken))
     yield WarningRecord(NO_REQUESTS, "; ".join([text, *others]), rank=Rank.DECISIVE, hint=hint)
+
+
+def _unoffered_requests(jobs: JobRows) -> Iterator[WarningRecord]:
+    """Warn of requests that were left out, since they might have decided who waits."""
+    for name in jobs.unoffered:
+        if name not in jobs.taken:
+            continue
+        header = jobs.taken[name].column
+        text = f"jobs: {header} has no effect, since the nodes have no {name}: give --column nodes.{name}=COLUMN"
+        yield WarningRecord("idle-column", f"{text}, or ignore it with --column {name}=", header, Rank.DECISIVE)
+
+
+def _idle_gangs(jobs: JobRows) -> Iterator[WarningRecord]:
+    """Warn if the option ``gangs`` formed none, and offer a column that groups the rows."""
+    if (jobs.gang_min > 1).any():
+        return
+    rows = jobs.rows
+    remedy = "give the rows of a gang one name in a column job, or count its pods with --column pods=COLUMN"
+    if (jobs.n_pods > 1).any():  # but services or quorums of one
+        remedy = "a gang is a job, not a service, with several pods and a gang_min above 1"
+    else:
+        for key, header in rows.names.items():
+            if key in rows.conflicting or not _GANG_HEADER.fullmatch(key):
+                continue
+            names = rows.text(key).drop_null()
+            if len(names.unique()) < len(names):
+                remedy = f"if {header} names the gangs, give {column_option('job', header)}"
+    yield WarningRecord("idle-option", f"jobs: --gangs formed no gang; {remedy}", "gangs", Rank.DECISIVE)
 
 
 def _endless_jobs(

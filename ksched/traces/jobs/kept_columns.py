@@ -10,6 +10,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common.csv_files import column_key
+from ksched.common.import_options import EVERY_COLUMN
 from ksched.common.nouns import did_you_mean
 from ksched.common.shell import quoted
 from ksched.errors import InputError
@@ -25,7 +26,6 @@ from ksched.traces.rows import Array, TableRows, cell_text, matches
 from ksched.traces.table_reader.usual_columns import Taken, is_alias
 from ksched.traces.table_reader.vocabulary import IMAGE_MEANINGS, USED
 
-EVERY_COLUMN = "*"
 _ALSO_KEPT = (*IMAGE_MEANINGS, "gpu_memory", "power", "role", "successors")
 """The meanings whose columns count as own ones, since plugins or metrics have no other accessor for them."""
 _OUTCOMES = ("run", "length", "start", "end", "state", "event", "node", *USED)
@@ -93,21 +93,25 @@ def kept_node_columns(table: InputTable, dropped: Collection[str]) -> Kept:
 
 
 def check_dropped(
-    dropped: Collection[str], jobs: TableRows, taken: Mapping[str, Taken], nodes: TableRows | None
+    dropped: Collection[str], jobs: TableRows, taken: Mapping[str, Taken], nodes: Collection[str]
 ) -> None:
-    """Raise InputError for a name that drops no column."""
-    headers = [*jobs.names.values(), *(() if nodes is None else nodes.names.values())]
+    """Raise InputError for a name that only the jobs have, and read with a meaning. ``nodes`` are keys of columns."""
     meanings = {column_key(column.column): name for name, column in taken.items()}
     for name in dropped:
-        of_nodes = name.removeprefix(_OF_NODES)
-        if of_nodes == EVERY_COLUMN or (nodes is not None and of_nodes in nodes):
-            continue
-        if name not in jobs:
-            hint = did_you_mean(name, headers) or f"columns there: {', '.join(headers)}"
-            raise InputError(f"there is no column {name!r} to drop", where=jobs.where, hint=hint)
-        if meaning := meanings.get(column_key(name)):
+        if column_key(name) not in nodes and (meaning := meanings.get(column_key(name))):
             hint = f"to drop it, also give --column {meaning}="
             raise InputError(f"the column {name!r} is read as {meaning}", where=jobs.where, hint=hint)
+
+
+def check_present(dropped: Collection[str], of_nodes: Collection[str], others: Collection[str], where: str) -> None:
+    """Raise InputError for a name that is no header of the node table or of the ``others``."""
+    headers = list(dict.fromkeys([*others, *of_nodes]))
+    for name in dropped:
+        header = name.removeprefix(_OF_NODES)
+        is_present = column_key(header) in map(column_key, of_nodes) or column_key(name) in map(column_key, others)
+        if header != EVERY_COLUMN and not is_present:
+            hint = did_you_mean(name, headers) or f"columns there: {', '.join(headers)}"
+            raise InputError(f"there is no column {name!r} to drop", where=where, hint=hint)
 
 
 def _kept_keys(rows: TableRows, keys: Iterable[str], dropped: Collection[str]) -> list[str]:

@@ -30,6 +30,7 @@ from ksched.traces.build import masked, table_of
 from ksched.traces.jobs.assumed_units import assumed_amounts
 from ksched.traces.jobs.column_notes import node_notes
 from ksched.traces.jobs.first_rows import node_reading
+from ksched.traces.jobs.idle_columns import idle_fields
 from ksched.traces.jobs.job_rows import JobRows, codes
 from ksched.traces.jobs.kept_columns import Kept, kept_node_columns, node_labels, with_kept
 from ksched.traces.jobs.node_power import power_columns
@@ -153,9 +154,11 @@ def listed_nodes(
     kept = kept_node_columns(table, dropped)
     labels = node_labels(table, taken, kept) | speeds.labels()
     nodes = node_table(table.rows, taken, clock, zero, kept, labels, speeds.of_nodes)
-    constants = constant_signals(table.rows, kept)
-    own = dict.fromkeys(kept, "") | {signal.column: f"signal {name}" for name, signal in constants.items()}
-    reading = node_reading(table.rows, taken, nodes, own, assumed_amounts(taken, stated))
+    constants, fields = constant_signals(table.rows, kept)
+    if "gpu" not in taken and "extended" not in nodes.column_names:
+        of_gpus = [name for name in ("gpu_model", "gpu_memory") if name in taken and taken[name].column != speeds.key]
+        fields |= idle_fields(table.rows, taken, of_gpus)
+    reading = node_reading(table.rows, taken, nodes, kept, assumed_amounts(taken, stated)).with_fields(fields)
     notes = list(node_notes(table, taken, kept=kept))
     notes += unread_mips(table, taken, speeds, kept)
     if PRICE in constants:  # the price of electricity must not be offered as that of the node

@@ -9,12 +9,12 @@ from typing import Any, NamedTuple
 import pyarrow as pa
 
 from ksched.common.csv_files import column_key
+from ksched.common.import_options import EVERY_COLUMN
 from ksched.errors import InputError
 from ksched.traces.jobs.advice import missing_submission
 from ksched.traces.jobs.batch_systems import system_columns, translate_system
 from ksched.traces.jobs.dependencies import settle_dependencies
 from ksched.traces.jobs.edges import EdgeColumns
-from ksched.traces.jobs.kept_columns import EVERY_COLUMN
 from ksched.traces.jobs.node_list import Proposal, largest_node, read_nodes
 from ksched.traces.jobs.node_speeds import Speeds, matrix_nodes, read_speeds
 from ksched.traces.jobs.placement import has_preferences

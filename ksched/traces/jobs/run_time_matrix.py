@@ -109,6 +109,7 @@ def match_jobs(matrix: Matrix, jobs: TableRows, name_column: str | None) -> Matc
     if len(unused):
         name = matrix.row_names[unused[0]]
         _report_unknown(jobs, column, name, matrix.rows.place(int(unused[0])), column == name_column, "job")
+    jobs.roles[column_key(column)] = "row of run times"
     return Match(column, found)
 
 
@@ -124,6 +125,7 @@ def match_nodes(matrix: Matrix, nodes: TableRows, name_column: str | None) -> Ma
     if len(unused):
         name = matrix.column_names[unused[0]]
         _report_unknown(nodes, column, name, f"{matrix.rows.where}, header", column == name_column, "node")
+    nodes.roles[column_key(column)] = "column of run times"
     return Match(column, found)
 
 

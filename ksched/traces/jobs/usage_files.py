@@ -297,6 +297,9 @@ def _match(
     keys = matching_keys(rows, taken, series, names)
     if not keys.pairs:
         return np.full(len(rows), -1), np.full(len(rows), -1)
+    for name in keys.pairs.values():
+        if name not in NAMING:
+            jobs.rows.roles[name.removeprefix("column ")] = "name in the usage"
     row = _row_at(keys.of_samples, times, keys.of_jobs, jobs)
 
     # Names that the job table lacks tell apart the replicas of a row, but only if it has enough of them.

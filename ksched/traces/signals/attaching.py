@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
+from ksched.common.readings import Reading
 from ksched.common.signals import BY_NODE, SPEED, Series, Signal, local_date, signals_of
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.objects import Node
@@ -39,6 +40,7 @@ class Attached(NamedTuple):
     notes: tuple[WarningRecord, ...]
     sources: Sequence[SourceFile]
     moved_us: int
+    readings: tuple[Reading, ...]
 
 
 def with_signals(
@@ -51,6 +53,7 @@ def with_signals(
     changed = {
         "rows": manifest.rows | {"signals": tables["signals"].num_rows},
         "source_files": (*manifest.source_files, *attached.sources),
+        "readings": (*manifest.readings, *attached.readings),
         "epoch_unix_us": manifest.epoch_unix_us and manifest.epoch_unix_us + attached.moved_us,
     }
     return Trace(manifest.with_notes(attached.notes).model_copy(update=changed), trace.where, tables.get)
@@ -70,7 +73,7 @@ def attach_signals(
         may_move: Whether jobs move to the signals' start by whole days, if their dates do not overlap.
     """
     nodes = [*cluster_nodes(trace), *later_nodes(trace)]
-    signals, is_dated, notes, sources = import_signals(given, node_values(nodes), clock, decimal)
+    signals, is_dated, notes, sources, readings = import_signals(given, node_values(nodes), clock, decimal)
     require_series(signals, nodes, ", ".join(source.name for source in sources) or "signals")
     earlier = signals_of(trace.table("signals"))
     for name, signal in signals.items():
@@ -105,7 +108,7 @@ def attach_signals(
                 notes += _missed_speeds(trace, series.values())
             series = {key: one.preceded_by(1, min(first_us, 0)) for key, one in series.items()}
         earlier[name] = Signal(signal.column, series)
-    return Attached(earlier, tuple(notes), sources, moved_us)
+    return Attached(earlier, tuple(notes), sources, moved_us, readings)
 
 
 def _missed_speeds(trace: Trace, speeds: Collection[Series]) -> list[WarningRecord]:

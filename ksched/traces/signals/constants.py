@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from typing import Any
 
 import numpy as np
 import pyarrow as pa
@@ -12,7 +13,7 @@ from ksched.common.signals import CARBON, PRICE, Signal, constant_series
 from ksched.objects.own_cells import column_text
 from ksched.traces.rows import TableRows
 from ksched.traces.signals.headers import quantity_of, words_of
-from ksched.traces.signals.reading import unit_factor
+from ksched.traces.signals.reading import signal_fields, unit_factor
 
 _PLAIN_NAMES = {
     CARBON: re.compile(r"(grid )?((carbon|co2\w*|ghg)( intensity)?|(co2\w* )?emissions? (factor|intensity))"),
@@ -23,9 +24,15 @@ _MAX_GRAMS_PER_KWH = 5000
 """No grid comes near it, so larger values are amounts, such as a node's embodied carbon."""
 
 
-def constant_signals(rows: TableRows, columns: Mapping[str, pa.Array]) -> dict[str, Signal]:
-    """Find the signals among the own ``columns`` of a node table. Each has a series for each value of its column."""
+def constant_signals(
+    rows: TableRows, columns: Mapping[str, pa.Array]
+) -> tuple[dict[str, Signal], dict[str, dict[str, Any]]]:
+    """Find the signals among the own ``columns`` of a node table, and by header the fields of their records.
+
+    Each has a series for each value of its column.
+    """
     signals: dict[str, Signal] = {}
+    fields = {}
     for header, cells in columns.items():
         quantity = quantity_of(header)
         if quantity is None or quantity.name not in _PLAIN_NAMES.keys() - signals or not quantity.is_understood:
@@ -43,4 +50,5 @@ def constant_signals(rows: TableRows, columns: Mapping[str, pa.Array]) -> dict[s
             continue
         series = {column_text(value): constant_series(value * factor) for value in np.unique(values).tolist()}
         signals[quantity.name] = Signal(header, series)
-    return signals
+        fields[header] = signal_fields(quantity, factor, values)
+    return signals, fields

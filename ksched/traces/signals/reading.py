@@ -11,15 +11,17 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import numpy as np
 
 from ksched.common.csv_files import column_key
 from ksched.common.nouns import count, first_of
+from ksched.common.readings import FIRST_ROWS, ColumnReading, Reading
 from ksched.common.signals import BY_NODE, CARBON, ENDLESS_US, PRICE, SPEED, Series, Signal
 from ksched.common.warning_record import Rank, WarningRecord, inference
 from ksched.errors import InputError
+from ksched.traces.jobs.first_rows import table_reading
 from ksched.traces.rows import Array, TableRows
 from ksched.traces.schema import SourceFile
 from ksched.traces.signals import headers
@@ -50,16 +52,23 @@ _MAX_USUAL_SPEED = 2
 """Nor do all nodes together usually run faster than this."""
 _OTHER_SPEED = re.compile(r"(?<![a-z])(wind|gust|weather|direction|turbine|vehicle|download|upload)s?(?![a-z])")
 """In the file's name or another header, these show that ``speed`` is not that of nodes."""
+_UNIT_NAMES = {
+    (CARBON, 1): "g/kWh", (CARBON, 1000): "kg/kWh", (CARBON, 0.45359237): "lb/MWh",
+    (PRICE, 1): "per kWh", (PRICE, 0.01): "ct/kWh", (PRICE, 0.001): "per MWh",
+    (SPEED, 1): "", (SPEED, 0.01): "%",
+}  # fmt: skip
+"""By signal and factor."""
 _NEVER_NEGATIVE = {CARBON: "a carbon intensity", SPEED: "a speed"}
 
 
 class ReadSignals(NamedTuple):
-    """Signals, with the notes and warnings on how they were read. ``is_dated`` ones are on Unix time."""
+    """Signals, with the notes and records on how they were read. ``is_dated`` ones are on Unix time."""
 
     signals: dict[str, Signal]
     is_dated: bool
     notes: list[WarningRecord]
     sources: tuple[SourceFile, ...]
+    readings: tuple[Reading, ...]
 
 
 @dataclass(frozen=True)
@@ -102,7 +111,9 @@ def match_signals(tables: Sequence[Samples], nodes: NodeValues | None) -> ReadSi
     signals = {name: _signal(name, parts, nodes) for name, parts in by_name.items()}
     notes = [note for table in tables for note in _notes(table)]
     sources = tuple(table.rows.source for table in tables if table.rows.source is not None)
-    return ReadSignals(signals, tables[0].is_dated, notes, sources)
+    parts = [part for own in by_name.values() for part in own]
+    readings = tuple(_reading(table, parts) for table in tables)
+    return ReadSignals(signals, tables[0].is_dated, notes, sources, readings)
 
 
 def _listed(given: Table | Sequence[Table]) -> list[Table]:
@@ -119,9 +130,33 @@ def _notes(table: Samples) -> Iterator[WarningRecord]:
         record = note if isinstance(note, WarningRecord) else inference(note)
         subject = f"{name}, column {first_of(columns, _MAX_NAMED)}" if columns else name
         yield replace(record, text=f"{subject}: {record.text}", subject="signals")
-    if table.ignored:
-        text = f"{name}, ignored columns without numbers: {first_of(table.ignored, _MAX_NAMED)}"
-        yield inference(text)
+
+
+def _reading(table: Samples, parts: Sequence[_Part]) -> Reading:
+    """Record how the columns of a table were read, given the parts of all tables."""
+    by_header = {part.header: part for part in parts if part.samples is table}
+    columns = list(table.readings)
+    for header, values in table.values.items():
+        if header in by_header:
+            fields = signal_fields(by_header[header].quantity, by_header[header].factor, values)
+        else:
+            fields = {"meaning": "place without nodes", "values": ("",) * len(values[:FIRST_ROWS])}
+        columns.append(ColumnReading(table="signals", header=header, **fields))
+    return table_reading(table.rows, columns)
+
+
+def signal_fields(quantity: Quantity, factor: float, values: Array) -> dict[str, Any]:
+    """Return the fields of the record of a column whose ``values`` give a signal after multiplying by ``factor``."""
+    name = quantity.name
+    base = _UNIT_NAMES.get((name, 1), "")
+    first = values[:FIRST_ROWS] * factor
+    texts = tuple("" if np.isnan(value) else f"{value:.4g} {base}".strip() for value in first)
+    if name not in (CARBON, PRICE, SPEED):
+        return {"meaning": "", "signal": name, "values": texts, "varies": bool(np.nanmin(values) < np.nanmax(values))}
+    unit = _UNIT_NAMES.get((name, round(factor, 8)), f"{factor:.4g} {base}".strip())
+    is_stated = quantity.factor is not None and not quantity.is_implied and not quantity.unit.assumption
+    is_assumed = name != SPEED and not is_stated
+    return {"meaning": f"signal {name}", "signal": name, "values": texts, "unit": unit, "is_unit_assumed": is_assumed}
 
 
 # --- the series in a table ----------------------------------------------------------------------------------------
@@ -159,9 +194,8 @@ def _parts_beside_places(
         else:
             is_place = quantity.name in names
         if is_place:
-            table.rows.note(header, "left out, since no node is there")
-        else:
-            shared.append(header)
+            continue
+        shared.append(header)
     return _shared_parts(table, shared, rows)
 
 
@@ -294,9 +328,6 @@ def _quantities(table: Samples, value_headers: Sequence[str]) -> dict[str, tuple
         if len(candidates) > 1:
             others = first_of([header for header in candidates if header != chosen], _MAX_NAMED)
             table.rows.warn(chosen, "assumed-signal", f"read as {name}, rather than {others}; remove it to change that")
-    for header, (quantity, _) in result.items():
-        if quantity.name not in (CARBON, PRICE, SPEED):
-            table.rows.note(header, "for plugins only, since the header names neither carbon, a price nor speed")
     return result
 
 
@@ -328,10 +359,9 @@ def _factors(table: Samples, quantities: Mapping[str, Quantity]) -> dict[str, fl
 
 
 def _speed_factor(table: Samples, header: str) -> float:
-    """Return the factor of a column of speeds, and report it. Refuse values that may be another kind of speed."""
+    """Return the factor of a column of speeds. Refuse values that may be another kind of speed."""
     names = [header, *filter(headers.is_speed, [_file_name(table)])]
     if any(map(headers.is_percentage, names)):
-        table.rows.note(header, "read as a percentage of the speed of nodes, which is 100 until the first value")
         return 0.01
     values = table.values[header]
     is_doubtful = values > _MAX_UNSTATED_SPEED
@@ -345,12 +375,11 @@ def _speed_factor(table: Samples, header: str) -> float:
             "'speed (%)', or a name such as 'wind speed' for a signal that only plugins read"
         )
         raise table.rows.fault(int(is_doubtful.argmax()), header, problem, hint)
-    table.rows.note(header, "read as a factor on the speed of nodes, which is 1 until the first value")
     return 1.0
 
 
 def unit_factor(rows: TableRows, header: str, quantity: Quantity, usual: float) -> float:
-    """Return one column's factor, and report it. ``usual`` is the size of the values that have no unit."""
+    """Return one column's factor, and warn of doubts. ``usual`` is the size of the values that have no unit."""
     if quantity.name not in (CARBON, PRICE):
         return 1.0
     if not quantity.is_understood:
@@ -378,9 +407,6 @@ def unit_factor(rows: TableRows, header: str, quantity: Quantity, usual: float) 
     if factor is None and quantity.name == CARBON and 0 < usual < _MIN_GRAMS_PER_KWH:
         warn("read as g/kWh; if that is wrong, add the unit to the header, as in 'carbon (kg/kWh)'")
         return 1.0
-    unit = "carbon intensity in g/kWh" if quantity.name == CARBON else "the price per kWh"
-    scaled = "" if factor in (None, 1) else f", after multiplying by {factor:.4g}"
-    rows.note(header, f"read as {unit}{scaled}")
     return factor or 1.0
 
 

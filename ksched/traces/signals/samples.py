@@ -13,6 +13,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common.csv_files import BIDDING_ZONE, column_key
+from ksched.common.readings import FIRST_ROWS, ColumnReading
 from ksched.errors import InputError
 from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.signals import headers
@@ -49,6 +50,7 @@ class Samples:
         units: The column ``unit``, if there is one.
         currencies: The column ``currency``, if there is one.
         ignored: The headers of all other columns.
+        readings: The records of all columns but those of ``values``.
     """
 
     rows: TableRows
@@ -59,6 +61,7 @@ class Samples:
     units: Coded | None
     currencies: Coded | None
     ignored: list[str]
+    readings: list[ColumnReading]
 
     @property
     def is_dated(self) -> bool:
@@ -144,7 +147,19 @@ def read_samples(table: Table, clock: Clock, decimal: str | None, node_headers: 
     coded = time.finish()
     times = parse_times(_distinct_times(rows, columns.main, coded), columns, clock)
     coded_places = {header: encoder.finish() for header, encoder in places.items()}
-    return Samples(rows, coded, times, coded_places, values, stated.get("unit"), stated.get("currency"), ignored)
+    meanings = dict.fromkeys(places, "place") | {header: column_key(header) for header in units}
+    meanings |= dict.fromkeys(ignored, "") | {header: "time" for header in (columns.main, columns.clock) if header}
+    readings = [_reading(first, header, meaning) for header, meaning in meanings.items()]
+    return Samples(
+        rows, coded, times, coded_places, values, stated.get("unit"), stated.get("currency"), ignored, readings
+    )
+
+
+def _reading(rows: TableRows, header: str, meaning: str) -> ColumnReading:
+    """Record a column from the first piece of its table."""
+    values = tuple(cell or "" for cell in rows.text(header)[:FIRST_ROWS].to_pylist())
+    varies = not meaning and rows.varies(header)
+    return ColumnReading(table="signals", header=header, meaning=meaning, values=values, varies=varies)
 
 
 def _by_signal(values: dict[str, Array], signals: Coded) -> dict[str, Array]:

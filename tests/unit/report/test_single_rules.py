@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pandas as pd
 import pytest
 
-from ksched.common.readings import ReadColumn, Reading
+from ksched.common.readings import ColumnReading, Reading
 from ksched.report.analysis.collection import _overlap
 from ksched.report.analysis.diagnosis import WorkloadProfile, workload_profile
 from ksched.report.analysis.primary import chosen_metrics
@@ -99,7 +99,8 @@ def test_a_figure_is_named_after_its_workload_only_among_several(workloads, own,
 
 @pytest.mark.parametrize("option", ["", "run"])
 def test_one_assumed_unit_is_explained(option):
-    columns = tuple(ReadColumn(header="h", meaning="m", values=("1",), option=one) for one in ("", option))
+    stated = ColumnReading(header="h", meaning="m", values=("1",), unit="s")
+    columns = (stated, stated.model_copy(update={"is_unit_assumed": bool(option), "option": option}))
     assert ("assumed unit" in _reading_table(Reading(name="jobs.csv", columns=columns)).title) == bool(option)
 
 

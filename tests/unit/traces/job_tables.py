@@ -95,3 +95,8 @@ def series(trace, name="cpu_mean", unit=1):
     ):
         by_pod.setdefault(pod, []).append(tuple(window))
     return by_pod
+
+
+def own_headers(trace):
+    """List the headers that the import recorded without a meaning."""
+    return [column.header for reading in trace.manifest.readings for column in reading.columns if not column.meaning]

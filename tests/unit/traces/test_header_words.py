@@ -9,7 +9,7 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.traces import from_jobs
-from tests.unit.traces.job_tables import meaning_hash
+from tests.unit.traces.job_tables import meaning_hash, own_headers
 
 JOBS = {"submit_s": [0, 100, 200], "run_s": [30, 40, 50], "cores": [1, 2, 4]}
 STYLES = ["_".join, " ".join, lambda words: "".join(map(str.title, words)), lambda words: "_".join(words).upper()]
@@ -113,9 +113,8 @@ def test_following_an_offer_gives_the_columns_values(header, cells, meaning, exp
     assert values_of(imported(jobs, **hinted_options(offer)))[meaning] == expected
 
 
-def test_an_unreadable_priority_is_named():
-    (warning,) = warnings_of(imported(JOBS | {"priority_class": ["gold", "silver", "gold"]}))
-    assert "priority_class" in warning and "gold" in warning
+def test_an_unreadable_priority_is_an_own_column():
+    assert own_headers(imported(JOBS | {"priority_class": ["gold", "silver", "gold"]})) == ["priority_class"]
 
 
 def test_fractional_priorities_keep_their_order():
@@ -137,7 +136,7 @@ def test_a_coarse_clock_gives_way_to_the_run_time_or_is_warned_of():
 def test_only_assumed_units_are_called_assumed():
     def assumed(jobs):
         (reading,) = imported(jobs).manifest.readings
-        return {column.option: column.meaning for column in reading.columns if column.option}
+        return {column.option: column.label for column in reading.columns if column.option}
 
     assert assumed(JOBS) == {}
     assert assumed({"submit_s": [0], "duration": 5, "cpu": 1}) == {"run": "run time, s?", "cpu": "CPU, cores?"}
@@ -203,11 +202,10 @@ def test_an_unreadable_column_without_an_alias_is_refused_until_it_is_left_out(h
     assert meaning_hash(imported(jobs | {header: cells}, columns={meaning: ""})) == meaning_hash(imported(jobs))
 
 
-def test_a_column_that_cannot_be_priorities_is_named():
+def test_a_column_that_cannot_be_priorities_is_an_own_one():
     trace = imported(JOBS | {"job_priority": [1, 2, 4_000_000_000]})
     assert meaning_hash(trace) == meaning_hash(imported(JOBS))
-    (warning,) = warnings_of(trace)
-    assert "job_priority" in warning
+    assert own_headers(trace) == ["job_priority"]
 
 
 def test_the_hint_for_an_ambiguous_unit_reads_the_column():

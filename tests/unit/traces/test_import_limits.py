@@ -8,11 +8,11 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
+from ksched.cli.converted_rows import converted_readings
 from ksched.common.warning_record import NO_JOB_FITS, NO_RUN_TIMES
 from ksched.errors import InputError
 from ksched.traces import from_jobs, load_trace
 from ksched.traces.formats import opendc
-from ksched.traces.jobs.first_rows import converted_readings
 from ksched.traces.jobs.node_list import Proposal, proposed_nodes
 from ksched.traces.jobs.shared_nodes import import_together
 from ksched.traces.signals.reading import _MAX_UNSTATED_SPEED

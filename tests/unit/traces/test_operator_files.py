@@ -16,7 +16,7 @@ from ksched.traces.edit import TraceEdits, edit_trace
 from ksched.traces.recorded.recorded_schedule import recorded_schedule
 from ksched.traces.replaying.replay import snapshot
 from ksched.traces.sources import read_format
-from tests.unit.traces.job_tables import meaning_hash
+from tests.unit.traces.job_tables import meaning_hash, own_headers
 from tests.unit.traces.test_import_spellings import GIB, replay
 
 SACCT = """\
@@ -95,7 +95,8 @@ def test_unescaped_separators_in_sacct_fields(tmp_path):
 def test_ignored_columns_and_implausible_values_are_named():
     trace = from_jobs([{"submit": 0, "run": 1.77e9, "colour": "red"}], [{"name": "idle", "sockets": 2}])
     notes = " ".join(trace.manifest.notes)
-    assert all(word in notes for word in ("colour", "sockets", "56.1", "idle"))
+    assert all(word in notes for word in ("56.1", "idle"))
+    assert own_headers(trace) == ["colour", "sockets"]
 
 
 def test_job_labels_reach_the_pods():
@@ -108,7 +109,7 @@ def test_free_form_tags_are_not_labels(tags):
     job, node = {"submit": 0, "cpu": 1}, {"cpu": 4}
     trace = from_jobs([job | {"labels": tags}], [node | {"labels": tags}], drop_columns=["nodes.labels"])
     assert meaning_hash(trace) == meaning_hash(from_jobs([job], [node]))
-    assert sum("labels" in note for note in trace.manifest.notes) == 2
+    assert own_headers(trace) == ["labels"] and "nodes, ignored columns: labels" in trace.notes
 
 
 @pytest.mark.parametrize("shared", [{"JobID": "1.1", "NCPUS": 4}, {"name": "1.1", "cpu": 4, "nnodes": 1}])

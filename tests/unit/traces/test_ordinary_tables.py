@@ -160,9 +160,9 @@ def test_messages_name_the_users_columns():
 
 
 @pytest.mark.slow
-def test_many_own_columns_are_cut_short_and_then_only_counted():
-    trace = jobs(**{f"x{number}": [1] for number in range(200)})
-    assert "jobs: 200 own columns" in trace.notes
+def test_many_ignored_columns_are_cut_short_and_then_only_counted():
+    trace = from_jobs([{"submit": 0, "cpu": 1} | {f"x{number}": 1 for number in range(200)}], drop_columns="*")
+    assert "jobs: 200 ignored columns" in trace.notes
     assert any("x9 and 190 more" in note for note in trace.manifest.import_notes(first_ignored=True))
     assert any("x199" in note for note in trace.manifest.notes)
 

@@ -176,17 +176,15 @@ def test_what_is_no_table_or_has_a_used_column_twice_is_refused():
 
 @pytest.mark.slow
 def test_the_notes_of_an_import_reach_evaluate_and_the_report(tmp_path, capsys):
-    nodes = pl.DataFrame({"cpus": [8], "colour": ["red"]})
+    nodes = pl.DataFrame({"cpus": [8], "colour": ["red"], "secret": ["x"]})
     replayed(from_jobs(PLAIN, nodes))  # the runs of equal tables are reused, but not their notes
-    result = ksched.evaluate({"default": {}}, PLAIN.assign(priced=1), nodes=nodes, jobs=1)
-    assert [note.partition(";")[0] for note in result.notes[1:3]] == [
-        "jobs, own columns: priced",
-        "nodes, own columns: colour",
-    ]
+    result = ksched.evaluate({"default": {}}, PLAIN.assign(priced=1), nodes=nodes, drop_columns=["secret"], jobs=1)
     page = result.report(tmp_path, figures=False).read_text()
-    assert all("own columns: priced" in text for text in (capsys.readouterr().err, repr(result), page))
+    assert all("priced" in text and "colour" in text for text in (capsys.readouterr().err, page))
+    assert all("nodes, ignored columns: secret" in text for text in (repr(result), page))
     assert "8 cores" in page.partition("How nodes was read")[2]
-    assert "nodes, own columns: colour" in " ".join(replayed(from_jobs(PLAIN), nodes=nodes).notes)
+    joined = replayed(from_jobs(PLAIN), nodes=nodes, drop_columns=["secret"])
+    assert "nodes, ignored columns: secret" in " ".join(joined.notes)
 
 
 SACCT = "JobID|Submit|Eligible|Start|End|State|ReqTRES|AllocTRES\n"

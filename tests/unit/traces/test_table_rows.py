@@ -12,7 +12,7 @@ from ksched.traces.jobs.job_rows import NO_START, pod_numbers
 from ksched.traces.jobs.placement import parse_placement
 from ksched.traces.schema import EndState, Quality
 from tests.unit.messages import count_of, pattern
-from tests.unit.traces.job_tables import GIB, MIB, NODES, REFUSED, S, T, column, imported, noted, outcome
+from tests.unit.traces.job_tables import GIB, MIB, NODES, REFUSED, S, T, column, imported, noted, outcome, own_headers
 
 DAY, YEAR = 86400, 365.25 * 86400
 LONGEST = MAX_US // S
@@ -410,7 +410,7 @@ def test_a_wait_within_the_run_time_is_subtracted_unless_the_column_was_chosen(o
 def test_notes_name_the_columns_that_were_not_read():
     nodes = {"cpu": [4], "cores": 8, "my_duration": 5, "a.io/x": 1}
     trace = imported({"cpu": [1], "cores": 2, "my_mem": 3, "a.io/x": 1}, nodes)
-    assert noted(trace, "jobs", "cores, my_mem") and not noted(trace, "a.io/x") and not noted(trace, "nodes.run")
+    assert own_headers(trace) == ["cores", "my_mem", "cores", "my_duration"] and not noted(trace, "nodes.run")
     assert noted(trace, "jobs", "--column cpu=cores") and noted(trace, "nodes", "--column nodes.cpu=cores")
     assert noted(trace, "--column memory=my_mem")
     chosen = imported({"cpu": [1], "cores": 2, "my_mem": 3}, columns={"cpu": "cpu", "memory": ""})

@@ -45,7 +45,7 @@ def command(line):
 def read(jobs, nodes=None, **options):
     """Map each header to its meaning and values."""
     tables = from_jobs(jobs, nodes, **options).manifest.readings
-    return {column.header: (column.meaning, *column.values) for table in tables for column in table.columns}
+    return {column.header: (column.label, *column.values) for table in tables for column in table.columns}
 
 
 @pytest.mark.slow
@@ -106,7 +106,47 @@ def test_a_bare_time_limit_is_marked():
 
 def test_a_constant_signal_is_shown_as_such():
     columns = read("jobs.csv", pd.read_csv("nodes.csv").assign(carbon=[50, 60], risk=1))
-    assert columns["carbon"] == ("signal carbon", "50", "60") and columns["risk"][0] == "own column"
+    assert columns["carbon"] == ("signal carbon, g/kWh?", "50 g/kWh", "60 g/kWh")
+    assert columns["risk"][0] == "own column"
+
+
+@pytest.mark.parametrize(
+    ("header", "cell", "label", "value"),
+    [
+        ("co2 rate", 900, "signal carbon, g/kWh?", "900 g/kWh"),
+        ("co2 rate (lb/MWh)", 1000, "signal carbon", "453.6 g/kWh"),
+        ("moer", 1000, "signal carbon, lb/MWh?", "453.6 g/kWh"),
+        ("price", 80, "signal price, per MWh?", "0.08 per kWh"),
+        ("price (ct/kWh)", 30, "signal price", "0.3 per kWh"),
+        ("speed (%)", 50, "signal speed", "0.5"),
+        ("wind", 7, "own column", "7"),
+    ],
+)
+def test_a_signal_is_marked_unless_its_unit_is_stated(header, cell, label, value):
+    signals = pd.DataFrame({"hour": [0, 1], header: cell, "source": "a"})
+    columns = read("jobs.csv", signals=signals)
+    assert columns[header] == (label, value, value)
+    assert (columns["hour"][0], columns["source"][0]) == ("time", "not read")
+
+
+@pytest.mark.parametrize(
+    ("cells", "header"),
+    [
+        ({"think_time": 5}, "think_time"),
+        ({"gpu_model": "T4"}, "gpu_model"),
+        ({"node_selector": "disk=ssd"}, "node_selector"),
+        ({"deadline": 500, "relative_deadline": 50}, "relative_deadline"),
+    ],
+)
+def test_a_meaning_that_cannot_take_effect_is_marked(cells, header):
+    columns = read(pd.read_csv("jobs.csv").assign(**cells))
+    assert [name for name, (label, *_) in columns.items() if label.endswith("no effect")] == [header]
+
+
+def test_the_records_of_an_earlier_release_print_as_they_did():
+    column = {"header": "run", "meaning": "run time, s?", "values": ["9 s"], "option": "run"}
+    lines = reading_lines([readings.Reading.model_validate({"name": "a.csv", "columns": [column]})])
+    assert lines[1] == "read as  run time, s?" and lines[-1].endswith("for run")
 
 
 def test_wide_characters_keep_the_columns_aligned():
@@ -169,4 +209,5 @@ def test_usage_is_shown_in_cores():
 def test_a_wide_table_fits_eighty_columns():
     own = {f"a_rather_long_header_of_column_{number}": "some text\nof two lines " * 9 for number in range(30)}
     lines = reading_lines(from_jobs(pd.read_csv("jobs.csv").assign(**own)).manifest.readings)
-    assert max(map(len, lines)) <= 80 and len(lines) <= 24
+    assert max(map(len, lines)) <= 80 and len(lines) <= 30
+    assert " ".join(lines).count("column_17 and 12 more") == 1

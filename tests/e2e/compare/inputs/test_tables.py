@@ -48,8 +48,7 @@ def test_comparing_a_table_equals_importing_it_first(cli):
     succeed(cli, "compare", "jobs", *STUDY, "-o", "two")
     assert run_ids("one") == run_ids("two")
     records = {record.kind: record for record in ksched.load_trace("jobs").manifest.import_records()}
-    for kind in ("no-arrivals", "own-columns"):
-        assert compared.count(records[kind].note) == imported.count(records[kind].note) == 1
+    assert compared.count(records["no-arrivals"].note) == imported.count(records["no-arrivals"].note) == 1
     assert all(re.search(r"xyz.*read as.*CPU, cores\?", text, re.S) for text in (compared, imported))
 
     assert "0 runs done" in succeed(cli, "compare", *TABLE, *STUDY, "-o", "one")

@@ -47,9 +47,8 @@ def test_a_trace_keeps_the_jobs_own_columns_and_all_of_the_nodes(tables):
     assert cells(trace.pods) == {"Data Site": ["west", "NA", "east"], "weight": [2, None, 0.5]}
     assert cells(trace.nodes)["zone"] == ["US East", "eu", "eu"]
     assert cells(trace.nodes)["mem_gb"] == [16, 16, 16]
-    assert "jobs, own columns: Data Site, weight; kept for column(NAME), unless you give --drop-column NAME" in (
-        trace.notes
-    )
+    own = [column.header for column in trace.manifest.readings[0].columns if not column.meaning]
+    assert own == ["Data Site", "weight"]
 
 
 def test_valid_node_columns_are_labels_as_they_were_written(tables):
