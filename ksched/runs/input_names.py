@@ -54,6 +54,11 @@ def inputs_read(trace: Trace, read: UnknownNames) -> list[str]:
     return sorted(inputs)
 
 
+def signal_keys(trace: Trace) -> set[str]:
+    """Collect the node columns whose values select the series of a signal."""
+    return {signal.column for signal in signals_of(trace.table("signals")).values() if signal.column}
+
+
 def dropped_columns(trace: Trace, table: str) -> set[str]:
     """Collect the headers that the import left out of the table of "jobs" or of "nodes"."""
     records = (record for record in trace.manifest.records if record.kind == "ignored-columns")

@@ -43,7 +43,7 @@ from ksched.runs.direct.omitted import LeavesTableLoop
 from ksched.runs.disclosures import disclosures_of
 from ksched.runs.drivers import MODES, Driver
 from ksched.runs.feature import Feature, Setup, feature_classes
-from ksched.runs.input_names import inputs_read, trace_names
+from ksched.runs.input_names import inputs_read, signal_keys, trace_names
 from ksched.runs.jobs.ledger import JobLedger
 from ksched.runs.jobs.rejection import without_rejected
 from ksched.runs.recording.idle_end import until
@@ -58,6 +58,7 @@ from ksched.runs.slowness import slowness_warnings
 from ksched.runs.source import Source, expected_pods, release_trace, setup_source, shapes, trace_of
 from ksched.sim.event_log import logged_kernel
 from ksched.sim.kernel import Kernel
+from ksched.tables.input_use import Uses, collecting_uses
 from ksched.tables.known_names import KnownNames
 from ksched.tables.remedies import REPLAY
 from ksched.traces import Trace
@@ -108,8 +109,8 @@ def _simulate_once(spec: RunSpec, progress: Progress, profile_plugins: bool) -> 
     spec = replace(spec, uncached=tuple(sorted(uncached)))
 
     reason = "the policy is not isolated"
-    with _fresh_setup(spec) as setup, rare_collections():
-        output = _complete(Simulation(spec, progress, setup=setup), profile_plugins, reason, can_repeat=False)
+    with _fresh_setup(spec) as setup, rare_collections(), collecting_uses() as uses:
+        output = _complete(Simulation(spec, progress, setup=setup), uses, profile_plugins, reason, can_repeat=False)
     return replace(output, path_reason=reason, uncached=spec.uncached)
 
 
@@ -120,9 +121,9 @@ def _simulate(spec: RunSpec, progress: Progress, profile_plugins: bool, log: Pat
     route = ReplayRoute(not_looped=profiled, not_direct=logged)
 
     def attempt() -> RunOutput:
-        with _fresh_setup(spec) as setup, logged_kernel(log) as kernel:
+        with _fresh_setup(spec) as setup, logged_kernel(log) as kernel, collecting_uses() as uses:
             simulation = Simulation.on(route, spec, setup, progress=progress, kernel=kernel)
-            return _complete(simulation, profile_plugins, route.not_direct)
+            return _complete(simulation, uses, profile_plugins, route.not_direct)
 
     with rare_collections():
         output = route.follow(attempt)
@@ -172,7 +173,7 @@ def setup_of(spec: RunSpec, like: Setup | None = None) -> Setup:
 
 
 def _complete(
-    simulation: Simulation, profile_plugins: bool, not_direct: str | None, *, can_repeat: bool = True
+    simulation: Simulation, uses: Uses, profile_plugins: bool, not_direct: str | None, *, can_repeat: bool = True
 ) -> RunOutput:
     pa.default_memory_pool().release_unused()  # setup buffers are a third of a long trace's memory
     meters = [Meter(framework) for framework in simulation.scheduler.frameworks.values()] if profile_plugins else []
@@ -197,6 +198,7 @@ def _complete(
     job_levels = [scheduler.jobs for scheduler in simulation.cluster.schedulers if scheduler.jobs is not None]
     was_outranked = any(level.planner.was_outranked or level.planner.store.queue.was_outranked for level in job_levels)
     inputs = inputs_read(simulation.trace, simulation.unknown_names)
+    uses["nodes"] |= signal_keys(simulation.trace)
     own_points = deciding_points(simulation.plugins())
     idle_points = idle_plugins(simulation.frameworks())
     output = simulation.output(timing, close=True)
@@ -206,6 +208,7 @@ def _complete(
     warned = {record.subject for record in output.records if is_about_plugin(record)}
     facts = {
         "inputs_read": inputs,
+        "inputs_used": {table: sorted(names) for table, names in uses.items()},  # a power model reads in `output`
         "was_outranked": was_outranked,
         "own_plugins": own_points,
         "idle_plugins": idle_points,

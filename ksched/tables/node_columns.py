@@ -15,6 +15,7 @@ import numpy.typing as npt
 from ksched.objects import Node, Taint
 from ksched.tables.arrays import AnyArray, BoolArray, Int32Array, Int64Array, IntArray, StrArray, delete_row, grown
 from ksched.tables.column import NodeTableColumn
+from ksched.tables.input_use import note_use
 from ksched.tables.unknown_names import note
 
 T = TypeVar("T", bound=Hashable)
@@ -106,6 +107,7 @@ class LabelColumns(NodeTableColumn):
         if column is None:
             note("label", key)
             return self._nowhere
+        note_use("nodes", key)
         return column
 
     def __contains__(self, key: str) -> bool:

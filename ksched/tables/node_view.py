@@ -28,6 +28,7 @@ from ksched.tables import unknown_names
 from ksched.tables.affinity_terms import Namespaces
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int32Array, Int64Array, IntArray, StrArray, readonly
 from ksched.tables.devices import LARGEST, TOTAL, WHOLE, WHOLLY_FREE, DeviceColumns, DeviceState
+from ksched.tables.input_use import note_use
 from ksched.tables.network import Peers, shown_network
 from ksched.tables.node_columns import NO_IMAGE, Domains, ImageState, map_distinct
 from ksched.tables.node_table import (
@@ -249,6 +250,7 @@ class NodeView:
         self.reads |= NODE | SPECIFIC
         values = shown_signals().present(name, self._table)
         note_input(f"signal {name}")
+        note_use("signals", name)
         return values[self._select]
 
     def forecast(self, name: str, seconds: float) -> Forecast:
@@ -261,6 +263,7 @@ class NodeView:
         self.reads |= ELSEWHERE
         forecast = shown_signals().forecast(name, self._table, self._select, seconds)
         note_input(f"signal {name}")
+        note_use("signals", name)
         note_input("forecast")
         return forecast
 

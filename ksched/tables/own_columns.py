@@ -23,6 +23,7 @@ from ksched.objects.own_cells import column_text as column_text
 from ksched.objects.own_cells import node_cell, object_cell
 from ksched.objects.own_cells import node_column_names as node_column_names
 from ksched.tables.arrays import AnyArray
+from ksched.tables.input_use import note_use
 from ksched.tables.shown import Shown
 from ksched.tables.unknown_names import is_reading_for_the_model, note_column, note_optional
 
@@ -126,6 +127,7 @@ def _note_read(name: str) -> None:
     if name in columns.outcomes and not is_reading_for_the_model():
         raise columns.outcomes[name]
     note_column("job", name)
+    note_use("jobs", name)
 
 
 def origin_s() -> float:
@@ -142,6 +144,7 @@ def cells_key(pod: PodView, names: Iterable[str] | None = None) -> tuple[str, ..
 
 def node_cells(nodes: Sequence[Node], name: str) -> AnyArray:
     """Return a column of some nodes for a plugin, which must not read one that they all lack."""
+    note_use("nodes", name)
     if nodes and all(node_cell(node, name) is None for node in nodes):
         _shown.value.check_absent("node", name, node_column_names(nodes))
     return node_column(nodes, name, _shown.value.node_dtype(name))

@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 
-from ksched.common.power import EnergyOptions, NodePower, RatedPower
+from ksched.common.power import DEFAULT_POWER, EnergyOptions, NodePower, RatedPower
 from ksched.errors import InputError, KschedError
 from ksched.objects import CPU
 from ksched.tables.arrays import FloatArray
@@ -67,6 +67,8 @@ class PowerModel:
         nodes.reads |= with_pod.reads | without_pod.reads
         if self._own is not None:
             note_input("watts")
+        elif self._curves.has_default_curve(with_pod.names, with_pod.max_watts):
+            note_input(DEFAULT_POWER)
         if self._options.switch_off_empty:
             before = np.where(nodes.in_use, before, 0.0)
         # Rounding errors must not order the nodes that add the same power.

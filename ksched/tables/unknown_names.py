@@ -25,6 +25,7 @@ from ksched.objects.machinery.base import KubeModel
 from ksched.objects.resources import CPU, MEMORY
 from ksched.objects.wellknown import DEADLINE, ESTIMATED_RUN, REQUESTED_RUN
 from ksched.tables.arrays import StrArray
+from ksched.tables.input_use import note_use
 from ksched.tables.known_names import OWNERS, Kind, KnownNames
 from ksched.tables.remedies import REPLAY, Remedies
 
@@ -132,7 +133,8 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
         self.columns_read: defaultdict[str, set[str]] = defaultdict(set)
         """The own columns that plugins have read, of a "job" or a "node"; under "model", that of ``nodes.model``."""
         self.inputs_read: set[str] = set()
-        """What else plugins were given: "deadlines", "watts", "run times by node", "signal NAME" or "forecast"."""
+        """What else plugins were given: "deadlines", "watts", "run times by node", "signal NAME", "forecast" or
+        "default power"."""
         self.read_by_user: set[tuple[Kind, str]] = set()
         """The names that the user's own policy has read, rather than a built-in plugin or a run-time model."""
         self.of_models: tuple[Any, Any, Any, Any] = set(), defaultdict(set), set(), set()
@@ -444,12 +446,14 @@ class _WatchedMap(dict[str, str]):
 
     def __contains__(self, key: object) -> bool:
         if dict.__contains__(self, key):
+            self._note_use(str(key))
             return True
         note_optional(self.kind, str(key))
         return False
 
     def __getitem__(self, key: str) -> str:
         value = dict.__getitem__(self, key)
+        self._note_use(key)
         if key in (ESTIMATED_RUN, REQUESTED_RUN):
             note_run_time(key)
         elif key == DEADLINE:
@@ -484,7 +488,13 @@ class _WatchedMap(dict[str, str]):
         self._note_listing()
         return dict.items(self)
 
+    def _note_use(self, key: str) -> None:
+        if self.kind == "label":
+            note_use("nodes", key)
+
     def _note_listing(self) -> None:
+        for key in dict.keys(self):
+            self._note_use(key)
         if self.kind in _ANNOTATIONS:
             note_optional("field", _ANNOTATIONS[self.kind])
 

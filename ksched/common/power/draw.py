@@ -15,6 +15,8 @@ from ksched.common.power.options import Curve, EnergyOptions, published
 
 Floats = npt.NDArray[np.floating[Any]]
 Names = npt.NDArray[Any]
+DEFAULT_POWER = "default power"
+"""Among the inputs that a policy read, the curve of a node whose power nothing states."""
 DEFAULT_ARCHITECTURE = "Cascade Lake"
 UNKNOWN_GPU = "G1"
 """Stands for a GPU model without a published figure."""
@@ -97,6 +99,13 @@ class NodePower:
     def has_pattern(self, node: str) -> bool:
         """Return whether the option ``machines`` gives a node its curve."""
         return _first_fitting(self._patterns, node) < len(self.options.machines)
+
+    def has_default_curve(self, nodes: Names, max_watts: Floats) -> bool:
+        """Return whether some node has neither watts of its own nor a pattern."""
+        without_watts = nodes[np.isnan(max_watts)]
+        if not self.options.machines:
+            return len(without_watts) > 0
+        return not all(map(self.has_pattern, without_watts.tolist()))
 
     def _by_curves(
         self, kinds: Names, used: Floats, threads: Floats, models: Names, busy: Floats, devices: Floats

@@ -21,6 +21,7 @@ from ksched.objects.own_cells import series_key
 from ksched.tables import WHOLE, NodeTable
 from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int32Array, Int64Array, IntArray
 from ksched.tables.devices import NO_DEVICE, ClaimableGpus
+from ksched.tables.input_use import note_use
 from ksched.tables.loaded_nodes import LoadedNodes
 from ksched.tables.node_table import MILLIWATTS
 from ksched.tables.pod_counts import PodSelector, pod_selector
@@ -152,6 +153,7 @@ class _Batch:
         return _Curves(_keys(sums.group, sums.time // 1000)[is_reached], sums.level[is_reached])
 
     def _signal(self, name: str) -> _Curves:
+        note_use("signals", name)
         signal = shown_signals().whole(name)
         keys = []
         values = []

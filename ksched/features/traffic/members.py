@@ -21,6 +21,7 @@ from ksched.objects import Pod
 from ksched.objects.core.networking import Service
 from ksched.objects.job_identity import job_name
 from ksched.objects.wellknown import DEFAULT_NAMESPACE
+from ksched.tables.input_use import note_use
 from ksched.tables.network import JobKey
 from ksched.traces import Trace
 from ksched.traces.kubernetes.recorded import daemons, is_cluster, origins_of, recorded_services
@@ -213,6 +214,7 @@ def _unread_services(trace: Trace) -> dict[int, str]:
     """
     for header, cells in own_columns(trace.pods).items():
         if pa.types.is_string(cells.type) and is_alias(header, MEANINGS["service"]):
+            note_use("jobs", header)
             taken = {"", None, *trace.workloads["name"].to_pylist(), *trace.workloads["app"].to_pylist()}
             names = zip(workload_rows(trace).tolist(), cells.to_pylist(), strict=True)
             return {row: name for row, name in names if name not in taken}

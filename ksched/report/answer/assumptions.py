@@ -17,6 +17,7 @@ from ksched.report.analysis.advantages import foresight
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.diagnosis import suspensions
 from ksched.report.analysis.difference import MetricColumn
+from ksched.report.analysis.inputs import account_for_inputs
 from ksched.report.analysis.power_model import PowerModel, power_model
 from ksched.report.analysis.recorded import MATCHING_SHARE, mismatches
 from ksched.report.answer.record import Assumptions, Finding, GuessedBound, IdlePower, Mismatch, Rollout
@@ -52,6 +53,8 @@ def assumptions_of(
         outranked=_outranked(comparison, findings),
         allows_cells=comparison.results.plan.get("traits", {}).get("allows_cells", False),
     )
+    inputs = account_for_inputs(comparison, {row.metric for row in (column, *rows)}, assumptions.power)
+    assumptions = replace(assumptions, inputs=inputs)
     assumptions = _about_traces(comparison, assumptions)
     assumptions = _about_node_pools(comparison, assumptions)
     assumptions = _about_purchases(comparison, assumptions)

@@ -11,6 +11,7 @@ from typing import NamedTuple
 from ksched.common.warning_record import WarningRecord, warning_line
 from ksched.report.analysis.diagnosis import Refusals
 from ksched.report.analysis.difference import Bar, Difference, MetricColumn
+from ksched.report.analysis.inputs import InputAccount
 from ksched.report.analysis.power_model import PowerModel
 from ksched.report.analysis.reasons import Reason
 from ksched.report.analysis.recorded import MATCHING_SHARE, is_clearly_nearer
@@ -229,6 +230,7 @@ class Assumptions:
         columns_read: The own columns that each policy read, by "job" or "node"; under "model", the run-time model.
         power: What the power model assumed, if there is one.
         idle_power: When an empty node draws power, if the summary table has energy, its cost or its carbon.
+        inputs: The columns that had no effect, and the defaults that the result relied on.
         deciding_input: The input of the policies under study that chose the primary metric, as a noun.
         outranked: The policies of the summary whose order of jobs gave way to pod priorities.
     """
@@ -267,6 +269,7 @@ class Assumptions:
     traffic_units: tuple[str, ...] = ()
     columns_read: Mapping[str, Mapping[str, tuple[str, ...]]] = field(default_factory=dict)
     power: PowerModel | None = None
+    inputs: InputAccount = field(default_factory=InputAccount)
     deciding_input: str = ""
     outranked: tuple[str, ...] = ()
     idle_power: IdlePower | None = None

@@ -18,6 +18,7 @@ from ksched.report.analysis.difference import INCOMPARABLE, TRADE_OFF, VERDICTS,
 from ksched.report.analysis.power_model import PowerModel
 from ksched.report.analysis.reasons import NO_INTERVAL, OBJECTIONS, Reason
 from ksched.report.analysis.rules import INPUT_ADVICE
+from ksched.report.answer.input_notes import input_notes
 from ksched.report.answer.record import Answer, Curve, Finding, IdlePower, Matchup, Obstacle, Rollout, SweepPoint
 from ksched.report.answer.service_sentences import monthly, no_loss, saving_of_patches, victims
 from ksched.report.metrics.registry import COUNTED
@@ -650,6 +651,7 @@ def _guessed_bounds(answer: Answer) -> Iterator[Sentence]:
 def assumed(answer: Answer) -> Iterator[Sentence]:
     """State the assumptions that a result rests on."""
     assumptions = answer.assumptions
+    yield from input_notes(assumptions.inputs)
     if assumptions.deciding_input:
         reason = f"The policy reads {assumptions.deciding_input}, which decides the primary metric"
         yield Advised(reason, "`--metric` sets another")

@@ -594,30 +594,32 @@ class RunTables:
 class TablesWithOwnColumns(RunTables):
     """The tables as a user's metric sees them, with the columns of the user's job and node tables.
 
-    Built-in metrics read the ``plain`` tables, so that no header can change or slow them.
+    Built-in metrics read the ``plain`` tables, so that no header can change or slow them. The ``hidden`` headers are
+    left out.
     """
 
-    def __init__(self, plain: RunTables) -> None:
+    def __init__(self, plain: RunTables, hidden: Collection[str] = ()) -> None:
         super().__init__(plain.run)
+        self.hidden = hidden
         self.plain = plain
         self._optional = plain._optional
         self._unmeasured = plain._unmeasured
 
     @property
     def replay(self) -> RunTables:
-        return TablesWithOwnColumns(self.plain.replay)
+        return TablesWithOwnColumns(self.plain.replay, self.hidden)
 
     @property
     def measured(self) -> RunTables:
         measured = self.plain.measured
-        return self if measured is self.plain else TablesWithOwnColumns(measured)
+        return self if measured is self.plain else TablesWithOwnColumns(measured, self.hidden)
 
     @property
     def with_warm_up(self) -> RunTables:
-        return self if self._unmeasured is None else TablesWithOwnColumns(self._unmeasured)
+        return self if self._unmeasured is None else TablesWithOwnColumns(self._unmeasured, self.hidden)
 
     def limited_to(self, kept: npt.NDArray[np.bool_]) -> RunTables:
-        return TablesWithOwnColumns(self.plain.limited_to(kept))
+        return TablesWithOwnColumns(self.plain.limited_to(kept), self.hidden)
 
     @cached_property
     def jobs(self) -> pd.DataFrame:
@@ -628,6 +630,7 @@ class TablesWithOwnColumns(RunTables):
 
     def _extended(self, table: str, rows: pd.DataFrame) -> pd.DataFrame:
         names = own_names(self.run, table, headers_for_metrics(self.run, table), self.run.axes)
+        names = {name: header for name, header in names.items() if header not in self.hidden}
         if not names:
             return rows
         cells = own_cells(self.run, table, rows, list(names.values())).rename_columns(list(names))

@@ -25,7 +25,7 @@ import inspect
 import math
 import pkgutil
 import sys
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache
 from pathlib import Path
@@ -207,11 +207,13 @@ class Metric:
 
     def _tables(self, run: RunTables) -> RunTables:
         """Add the columns of the user's tables for a user's function, and for no other."""
+        hidden: Collection[str] = ()
         if isinstance(run, TablesWithOwnColumns):
+            hidden = run.hidden
             run = run.plain
         has_own_columns = "job_columns" in run.run.counts or "node_columns" in run.run.counts
         if has_own_columns and id(self.function) not in _shipped_functions():
-            return TablesWithOwnColumns(run)
+            return TablesWithOwnColumns(run, hidden)
         return run
 
     def _failure(self, run: RunTables, problem: str) -> PluginError:

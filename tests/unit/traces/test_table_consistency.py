@@ -181,7 +181,7 @@ def test_the_notes_of_an_import_reach_evaluate_and_the_report(tmp_path, capsys):
     result = ksched.evaluate({"default": {}}, PLAIN.assign(priced=1), nodes=nodes, drop_columns=["secret"], jobs=1)
     page = result.report(tmp_path, figures=False).read_text()
     assert all("priced" in text and "colour" in text for text in (capsys.readouterr().err, page))
-    assert all("nodes, ignored columns: secret" in text for text in (repr(result), page))
+    assert all("ignored columns: secret" in text for text in (repr(result), page))
     assert "8 cores" in page.partition("How nodes was read")[2]
     joined = replayed(from_jobs(PLAIN), nodes=nodes, drop_columns=["secret"])
     assert "nodes, ignored columns: secret" in " ".join(joined.notes)

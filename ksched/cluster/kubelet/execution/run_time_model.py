@@ -16,6 +16,7 @@ from ksched.objects.gpu import MILLI_PER_GPU, means_whole_gpus, node_devices
 from ksched.objects.machinery.base import IdentityCache
 from ksched.objects.resources import CPU, MEMORY, allocatable_amounts, amount
 from ksched.sim.kernel import SECOND
+from ksched.tables.input_use import note_use
 from ksched.tables.own_columns import node_cells
 from ksched.tables.pod_view import PodView
 from ksched.tables.signals import shown_signals
@@ -98,6 +99,8 @@ class Machine:
     @property
     def labels(self) -> dict[str, str]:
         """The node's labels."""
+        for key in self.node.metadata.labels:  # a plain dict does not show which of them are read
+            note_use("nodes", key)
         return dict(self.node.metadata.labels)
 
     def column(self, name: str) -> Any:
@@ -106,6 +109,7 @@ class Machine:
 
     def signal(self, name: str) -> float:
         """Return the present value of a signal on the node. The model is asked again when it changes."""
+        note_use("signals", name)
         value, change_ns = shown_signals().on_node(name, self.node)
         if change_ns is not None and self._moment is not None:
             self._moment.expire_at(self.name, change_ns)
