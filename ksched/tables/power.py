@@ -65,9 +65,11 @@ class PowerModel:
         else:
             after = self.watts(with_pod)
         nodes.reads |= with_pod.reads | without_pod.reads
+        # A pod with a power of its own adds a node's idle power only if it switches that node on.
+        needs_curve = math.isnan(pod.watts) or self._options.switch_off_empty
         if self._own is not None:
             note_input("watts")
-        elif self._curves.has_default_curve(with_pod.names, with_pod.max_watts):
+        elif needs_curve and self._curves.has_default_curve(with_pod.names, with_pod.max_watts):
             note_input(DEFAULT_POWER)
         if self._options.switch_off_empty:
             before = np.where(nodes.in_use, before, 0.0)

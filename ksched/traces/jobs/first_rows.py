@@ -62,9 +62,9 @@ def job_reading(jobs: JobRows, own: Collection[str], assumed: Mapping[str, str],
 
 
 def node_reading(
-    rows: TableRows, taken: Mapping[str, Taken], nodes: pa.Table, kept: Collection[str], assumed: Mapping[str, str]
+    rows: TableRows, taken: Mapping[str, Taken], nodes: pa.Table, own: Collection[str], assumed: Mapping[str, str]
 ) -> Reading:
-    """Describe a node table, given the trace's table ``nodes`` that was made from it, and its ``kept`` headers."""
+    """Describe a node table, given the trace's table ``nodes`` that was made from it, and its ``own`` headers."""
     head = nodes.slice(0, FIRST_ROWS)
     values = {}
     for name, source in STORED_AMOUNTS.items():
@@ -74,7 +74,7 @@ def node_reading(
     for name, unit in (("price", "per hour"), ("idle_watts", "W"), ("max_watts", "W")):
         if name in taken:
             values[name] = ["" if one is None else f"{number_text(one)} {unit}" for one in head[name].to_pylist()]
-    return _reading("nodes", rows, taken, values, kept, assumed)
+    return _reading("nodes", rows, taken, values, own, assumed)
 
 
 def usage_reading(

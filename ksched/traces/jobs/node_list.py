@@ -17,7 +17,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ksched.common import limits, nouns
-from ksched.common.csv_files import refuse_values_as_header
+from ksched.common.csv_files import column_key, refuse_values_as_header
 from ksched.common.open_questions import Remedy, followed_by
 from ksched.common.readings import Reading
 from ksched.common.signals import PRICE, Signal
@@ -158,7 +158,8 @@ def listed_nodes(
     if "gpu" not in taken and "extended" not in nodes.column_names:
         of_gpus = [name for name in ("gpu_model", "gpu_memory") if name in taken and taken[name].column != speeds.key]
         fields |= idle_fields(table.rows, taken, of_gpus)
-    reading = node_reading(table.rows, taken, nodes, kept, assumed_amounts(taken, stated)).with_fields(fields)
+    own = [header for header in kept if column_key(header) not in table.counted]
+    reading = node_reading(table.rows, taken, nodes, own, assumed_amounts(taken, stated)).with_fields(fields)
     notes = list(node_notes(table, taken, kept=kept))
     notes += unread_mips(table, taken, speeds, kept)
     if PRICE in constants:  # the price of electricity must not be offered as that of the node

@@ -143,6 +143,13 @@ def test_a_meaning_that_cannot_take_effect_is_marked(cells, header):
     assert [name for name, (label, *_) in columns.items() if label.endswith("no effect")] == [header]
 
 
+def test_a_column_with_a_factor_or_a_power_is_no_own_one():
+    jobs = pd.read_csv("jobs.csv").assign(power_kw=[1, 2, 3])
+    nodes = pd.DataFrame({"name": ["a", "b"], "cpu": [1, 2], "mem_gb": 16})
+    columns = read(jobs, nodes, units={"submit": "5min"}, node_units={"cpu": "8cores"})
+    assert "own column" not in [label for label, *_ in columns.values()]
+
+
 def test_the_records_of_an_earlier_release_print_as_they_did():
     column = {"header": "run", "meaning": "run time, s?", "values": ["9 s"], "option": "run"}
     lines = reading_lines([readings.Reading.model_validate({"name": "a.csv", "columns": [column]})])
