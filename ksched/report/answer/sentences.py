@@ -719,7 +719,7 @@ def power_sentences(model: PowerModel) -> Iterator[Sentence]:
         nodes = "" if model.default_nodes == model.nodes else f" for {model.default_nodes:,} of {model.nodes:,} nodes"
         idle, full = published()["per_thread"][DEFAULT_ARCHITECTURE]
         curve = f"Power{nodes} is assumed to be that of {DEFAULT_ARCHITECTURE}, {idle:g} to {full:g} W per thread"
-        yield Advised(curve, "the node columns `idle_watts` and `max_watts` set it")
+        yield Background(f"{curve}.")
     if model.unknown_gpus:
         idle, full = published()["gpus"][UNKNOWN_GPU]
         curve = f"GPU model {listed(model.unknown_gpus)} is assumed to draw {idle:g} to {full:g} W"
