@@ -98,7 +98,7 @@ class FirstReplays:
 
     def _node_columns(self) -> frozenset[str]:
         replays = self._replays({"policy": self._deciding_policies(), **self._every_table()})
-        read = [replay.run.facts.get("columns_read", {}).get("node", ()) for replay in replays]
+        read = [replay.run.facts.get("inputs_used", {}).get("nodes", ()) for replay in replays]
         return frozenset(name for names in read for name in names)
 
     def _arrive_at_once(self) -> bool:

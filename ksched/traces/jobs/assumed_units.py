@@ -9,6 +9,7 @@ import numpy as np
 import pyarrow as pa
 
 from ksched.common.csv_files import column_key
+from ksched.common.open_questions import Remedy, answer_of, option_text
 from ksched.common.warning_record import WarningRecord
 from ksched.errors import InputError
 from ksched.traces.build import US_PER_S
@@ -17,6 +18,7 @@ from ksched.traces.jobs.consistency import differs_from_recorded
 from ksched.traces.jobs.job_rows import JobRows
 from ksched.traces.rows import TableRows
 from ksched.traces.table_reader.cells import NO_VALUE, amounts, duration_readings, has_units
+from ksched.traces.table_reader.factors import unit_size
 from ksched.traces.table_reader.usual_columns import Taken
 from ksched.traces.table_reader.vocabulary import UNITS
 
@@ -24,7 +26,7 @@ _SIZE_UNITS = ("bytes", "kib", "mib", "gib", "tib")
 _WRITTEN_SIZES: dict[str | None, str] = {unit.lower(): unit for unit in ("KiB", "MiB", "GiB", "TiB", "MB", "GB")}
 _OTHER_UNITS = {
     "length": "for CloudSim's million instructions, give --nodes a table with a column mips",
-    "realtime": "for Nextflow's milliseconds, give --unit run=ms",
+    "realtime": Remedy("for Nextflow's milliseconds, give --unit run=ms", "--unit run=ms"),
 }
 _USUAL_IN_OTHER_UNITS = 1000
 """The median from which such a column is more likely in its other unit than in seconds."""
@@ -124,16 +126,17 @@ def check_assumed_times(jobs: JobRows, assumed: Mapping[str, str], given: Collec
     shown = ("time_limit", "submit", "start") if jobs.clock.dates else ("time_limit",)
     bare = [name for name, unit in assumed.items() if unit == "s" and name not in shown]
     stated = arrival if "run" in bare else run
-    factor = UNITS["duration"].get(stated.unit or "s", 1)
+    factor = unit_size("duration", stated.unit, 1)
     if not bare or factor == 1 or stated.option in given:
         return
     spans_years = jobs.submit.max() / US_PER_S * factor > _YEAR_S
     if spans_years and stated is run and not jobs.clock.dates:  # such arrivals cannot be in hours or days
         return
     columns = " and ".join(jobs.taken[name].column for name in bare)
-    same, seconds = (" ".join(f"--unit {name}={unit}" for name in bare) for unit in (stated.unit, "s"))
+    same, seconds = ([f"--unit {name}={unit}" for name in bare] for unit in (stated.unit, "s"))
+    hint = Remedy(f"give {option_text(same)}, or for seconds {option_text(seconds)}", *same)
     text = f"no unit is given for {columns}, and {stated.column} is in {stated.unit}"
-    raise InputError(text, where=jobs.rows.where, hint=f"give {same}, or for seconds {seconds}")
+    raise InputError(text, where=jobs.rows.where, hint=hint)
 
 
 def run_time_doubts(jobs: JobRows, assumed: Mapping[str, str]) -> Iterator[WarningRecord]:
@@ -152,5 +155,5 @@ def run_time_doubts(jobs: JobRows, assumed: Mapping[str, str]) -> Iterator[Warni
     median = np.median(jobs.run[jobs.has_run]) / US_PER_S
     if median >= _USUAL_IN_OTHER_UNITS:
         text = f"column {column}: the unit of values around {median:,.0f} is ambiguous"
-        raise InputError(text, where=jobs.rows.where, hint=hint)
+        raise InputError(text, where=jobs.rows.where, hint=Remedy(hint, *answer_of(remedy)))
     yield WarningRecord("unit", f"jobs: {column} is assumed to be a run time in seconds", column, hint=hint)

@@ -104,3 +104,10 @@ def test_there_is_no_question(settled):
 
 def test_the_import_only_offers_the_speeds():
     assert any("nodes.mips=Host MIPS" in note for note in from_jobs(JOBS, NODES).manifest.notes)
+
+
+def test_a_selector_reads_it_too():
+    jobs = JOBS.assign(node_selector=["mips=1500", None])
+    nodes = NODES.rename(columns={"Host MIPS": "mips"})
+    result = ksched.evaluate({"default": {}}, jobs, nodes=nodes, **KEYS)
+    assert run_times(result.results) == pytest.approx([120, 120])
