@@ -328,7 +328,7 @@ def choose_question(
         question = question._replace(topic=TOPICS[first.topic], replicates=first.tested_by)
     if workload.is_batch:  # periods divide only the time of the arrivals
         question = question._replace(replicates="draws")
-    if workload.changes_run_times and question.metric == MEAN_JCT:  # periods test only waits
+    if workload.changes_run_times and question.metric in (MEAN_JCT, *BY_DEADLINES.metrics):  # periods test only waits
         question = question._replace(replicates="draws")
     return question
 

@@ -5,6 +5,7 @@
 It needs KTH and Philly under KSCHED_DATA. A sample is 200 to 500 narrow jobs of a stretch of a trace: all of them, or
 only every 2nd to 32nd, which gives a long trace's ratio of run times to periods at a short one's cost. Its nodes are
 sized for a load of 0.5 to 0.95. A coin is flipped for each job or hour; one policy starts heads first, the other tails.
+A job's deadline lets it wait for 0.1 to 2 times its run time.
 """
 
 import math
@@ -30,6 +31,7 @@ def coin_trace(jobs, slots, load, random, *, by_hour):
     owners = pd.factorize(jobs["submit"] // 3600)[0] if by_hour else np.arange(len(jobs))
     jobs = jobs[["submit", "run", "cpu"]].assign(queue=random.choice(["heads", "tails"], len(jobs))[owners])
     jobs = jobs.assign(pods=np.ceil(jobs["cpu"] / slots).astype(int), cpu=jobs["cpu"].clip(upper=slots), mem_gb=0)
+    jobs["deadline"] = jobs["submit"] + jobs["run"] * random.uniform(1.1, 3, len(jobs))
     run_s = np.minimum(jobs["run"], jobs["submit"].max() - jobs["submit"])
     busy_nodes = (run_s * jobs["cpu"] * jobs["pods"]).sum() / np.ptp(jobs["submit"]) / slots
     count = max(jobs["pods"].max(), round(busy_nodes / load))

@@ -17,7 +17,7 @@ from ksched.experiments.plan import Plan
 from ksched.experiments.study.defaults import Study
 from ksched.experiments.study.defaults.panel import PACKING
 from ksched.experiments.study.facts import Fact, Moves, RecordMatch, Stops, Waits
-from ksched.question import FEW_WAITING
+from ksched.question import BY_DEADLINES, FEW_WAITING
 from ksched.report.analysis.diagnosis import suspensions, workload_profile
 from ksched.report.analysis.grid import Grid, baseline_of
 from ksched.report.analysis.judge import harmed_services
@@ -36,6 +36,7 @@ from ksched.report.data.queueing import (
 )
 from ksched.report.data.results import Results, Run, RunTables
 from ksched.report.data.windows import PERIOD, whole_replay
+from ksched.report.metrics.fairness import deadline_misses
 from ksched.report.metrics.interruptions import moved_pods
 from ksched.report.metrics.registry import JobMeans, Metric, part_of
 from ksched.report.page.numbers import shared_scale
@@ -207,7 +208,11 @@ class FirstReplays:
         policies = self._deciding_policies()
         results = self._run(first_runs(plan, {"policy": policies}))
         finished = tuple(run for run in results.finished if run.axes["policy"] in policies)
-        return why_periods_fail(replace(results, finished=finished))
+        results = replace(results, finished=finished)
+        obstacle = why_periods_fail(results)
+        if not obstacle and self._study.question.metric in BY_DEADLINES.metrics:
+            return _why_misses_are_too_rare(results)
+        return obstacle
 
     def _replays(self, wanted: Mapping[str, Collection[str]]) -> list[RunTables]:
         return first_replays(self._plan(self._study.experiment), self._run, wanted)
@@ -308,12 +313,29 @@ def why_periods_fail(results: Results) -> str:
                 late = f"{waits.crossing:.0%} of the waiting falls after the end of the job's period"
                 return f"the trace is too congested for periods: under {policy}{load}, {late}"
         most_periods = max(most_periods, int(np.any(totals_s, axis=0).sum()))
-    if most_periods < fewest_replicates():
-        return (
-            f"the trace is too short for periods: jobs wait in {most_periods} of them, "
-            f"and a test needs {fewest_replicates()}"
-        )
-    return ""
+    return _too_few_periods("jobs wait", most_periods)
+
+
+def _why_misses_are_too_rare(results: Results) -> str:
+    """Say that too few periods have a missed deadline; "" if enough do. Without one, all policies tie in a period."""
+    grid = Grid(results, baseline_of(results, None))
+    most_periods = 0
+    for workload in grid.workloads:
+        misses = []
+        for policy in grid.policies:
+            periods = grid.runs_of(workload, policy)
+            if periods:
+                replay = RunTables(whole_replay(periods[0]))
+                misses.append([deadline_misses(replay.of_window(period)).get("", 0.0) > 0 for period in periods])
+        most_periods = max(most_periods, int(np.any(misses, axis=0).sum()))
+    return _too_few_periods("jobs miss deadlines", most_periods)
+
+
+def _too_few_periods(event: str, periods: int) -> str:
+    needed = fewest_replicates()
+    if periods >= needed:
+        return ""
+    return f"the trace is too short for periods: {event} in {periods} of them, and a test needs {needed}"
 
 
 def has_periods(plan: Plan, kind: str = PERIOD) -> bool:

@@ -297,6 +297,7 @@ def has_deadlines(run: RunTables) -> bool:
     title="Missed deadlines",
     unit="%",
     better="lower",
+    tested_by="periods",
     is_plural=True,
     beside=("tardiness_mean",),
     needs=_OF_DEADLINES,
@@ -312,7 +313,15 @@ def deadline_misses(run: RunTables) -> float:
     return 100 * float(late[known].mean()) if known.any() else math.nan
 
 
-@metric("tardiness_mean", title="Tardiness, mean", unit="s", better="lower", term="mean tardiness", needs=_OF_DEADLINES)
+@metric(
+    "tardiness_mean",
+    title="Tardiness, mean",
+    unit="s",
+    better="lower",
+    term="mean tardiness",
+    tested_by="periods",
+    needs=_OF_DEADLINES,
+)
 def tardiness_mean(run: RunTables) -> float:
     """Time by which a job ended after its deadline, or 0 if it met it; mean over the jobs with a deadline. A job that
     was not done counts until the end of the run."""

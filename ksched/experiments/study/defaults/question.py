@@ -88,8 +88,7 @@ def _with_goal(request: StudyRequest, question: Question) -> Question:
     goal = goal_of((), question.metric)
     if goal is None or goal.input not in request.inputs or request.is_search:
         return question
-    # Periods test waits, and the choice of a node matters even if no job waits.
-    return question._replace(goal=goal, replicates="draws")
+    return question._replace(goal=goal)
 
 
 def _ask_experiment(request: StudyRequest, facts: Facts) -> Asked:

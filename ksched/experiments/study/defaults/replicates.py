@@ -17,7 +17,7 @@ from ksched.experiments.study.flags import advice
 from ksched.experiments.study.given_trace import GivenTrace
 from ksched.experiments.study.request import ONE_REPLAY, StudyRequest
 from ksched.features.faults import node_failures
-from ksched.question import MEAN_JCT, OUTAGES, TRAFFIC, WAITS, Question
+from ksched.question import BY_DEADLINES, MEAN_JCT, OUTAGES, TRAFFIC, WAITS, Question
 from ksched.report.metrics.registry import has_shipped_code
 from ksched.traces.replicates import PERIODS, RECORDED_SEED
 
@@ -30,7 +30,7 @@ _BUSY = 0.8
 """The offered load that the advice on a trace without waits aims at."""
 _REASONS = {
     "cells": "the workload is large enough for separate clusters",
-    "periods": "the periods of one replay can test waits",
+    "periods": "the periods of one replay can test waits and what follows from them",
     "separate_periods": "a placement outlasts its period, so each is replayed by itself",
     "draws": "each draw is another workload of the same kind",
     "rollouts": "each draw replaces the pods at other times, which are invented",
@@ -116,7 +116,7 @@ def choose_replicates(
         question = question._replace(replicates="periods")
     # Periods cover the whole trace, so none could be added for more precision.
     method = "draws" if request.purpose is Purpose.PRECISION else question.replicates
-    if _is_about_failures(request, question):  # most periods would have none
+    if _depends_on_failures(request, question):  # most periods would have none
         method = "draws"
     replicates = None
     if request.is_timed and request.purpose is not Purpose.TABLES:
@@ -125,7 +125,7 @@ def choose_replicates(
     if replicates is None or (shuffled and "periods" in replicates):
         yield _seeds(request, question, draws_orders=bool(shuffled))
         return
-    if obstacle := _obstacle_to_periods(request, facts, question, replicates):
+    if method == "periods" and (obstacle := _obstacle_to_periods(request, facts, replicates)):
         draws = _shared_replicates(request, "draws")
         consequence = "It cannot be resampled either"
         if draws is not None and _is_resampled(request, draws):
@@ -158,6 +158,12 @@ def _is_about_failures(request: StudyRequest, question: Question) -> bool:
     return question.metric == MEAN_JCT and (_has_failures(request) or _draws_failures(request))
 
 
+def _depends_on_failures(request: StudyRequest, question: Question) -> bool:
+    if question.metric in BY_DEADLINES.metrics:
+        return _has_failures(request) or _draws_failures(request)
+    return _is_about_failures(request, question)
+
+
 def _draws_as_seeds(request: StudyRequest, shuffled: Sequence[GivenTrace]) -> Iterator[Step]:
     """Turn the draws of traces without arrival times, which have no days to resample, into as many orders."""
     drawn = [given for given in shuffled if given.order_draws]
@@ -177,16 +183,15 @@ def _draws_failures(request: StudyRequest) -> bool:
     return any(node_failures(cluster, "rates") for cluster in clusters) or any(one.get("share") for one in scheduled)
 
 
-def _obstacle_to_periods(request: StudyRequest, facts: Facts, question: Question, replicates: dict[str, Any]) -> str:
-    """Say why periods cannot test the waits of a study; "" if they can, or need not."""
-    is_job_mean = facts.measured.get(Fact.JOB_MEAN, False)
-    if request.purpose is Purpose.PRECISION or not (is_job_mean or _tests_waits(request, question)):
+def _obstacle_to_periods(request: StudyRequest, facts: Facts, replicates: dict[str, Any]) -> str:
+    """Say why periods cannot test the primary metric of a study; "" if they can, or need not."""
+    if request.is_search:
         return ""
     if not _anyone_waits(facts) or facts.open_before_panel:
         return ""
     if "periods" in replicates:
         return facts.get(Fact.PERIODS, "")
-    if _is_resampled(request, replicates) and question.replicates == "periods":
+    if _is_resampled(request, replicates):
         return f"the trace is too short for periods: it has fewer than {PERIODS['periods'].fewest_jobs} jobs"
     return ""
 
