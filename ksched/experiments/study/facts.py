@@ -49,6 +49,7 @@ class Fact(Enum):
     MATCHED_MOVES = "how much of an equal budget of moves the rival spends"
     OTHERS_WAIT = "whether jobs wait under any policy"
     JOB_MEAN = "whether the metric is a mean over jobs"
+    PARTS = "how many parts the primary metrics have"
     PERIODS = "whether periods can give a verdict"
 
 
@@ -100,8 +101,8 @@ class Facts:
 
     Attributes:
         measured: For each fact one of the records above, a bool, for PERIODS the obstacle or "", for
-            OVERLOAD the metric or "", for INPUTS and NODE_COLUMNS their names, for ESTIMATES the policy or "", and
-            for a panel its ranking or None.
+            OVERLOAD the metric or "", for INPUTS and NODE_COLUMNS their names, for ESTIMATES the policy or "", for
+            PARTS their number by metric, and for a panel its ranking or None.
         open: The assumed ones, in the order in which they were needed.
     """
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from statistics import fmean
 from typing import Any
@@ -12,6 +13,7 @@ import numpy as np
 
 from ksched.common.result_directory.layout import TABLE
 from ksched.common.significance import fewest_replicates
+from ksched.errors import NoReplay, PluginError
 from ksched.experiments.file import SEED, Experiment, plain_keys, rewritten
 from ksched.experiments.plan import Plan
 from ksched.experiments.study.defaults import Study
@@ -42,6 +44,7 @@ from ksched.report.metrics.registry import JobMeans, Metric, part_of
 from ksched.report.page.numbers import shared_scale
 
 Runner = Callable[[Plan], Results]
+_PERIODS_OF_ONE_TEST = fewest_replicates()
 
 
 class FirstReplays:
@@ -73,6 +76,7 @@ class FirstReplays:
             Fact.MATCHED_MOVES: self._moves,
             Fact.OTHERS_WAIT: self._others_wait,
             Fact.JOB_MEAN: self._is_job_mean,
+            Fact.PARTS: self._count_parts,
             Fact.PERIODS: self._periods,
         }
         return measures[fact]()
@@ -203,15 +207,27 @@ class FirstReplays:
         metric = self._metrics[self._study.question.metric]
         return any(isinstance(metric(replay), JobMeans) for replay in self._of_baseline())
 
+    def _count_parts(self) -> dict[str, int]:
+        """Count the parts of the primary metrics that do not declare theirs."""
+        replays = self._replays({"policy": self._deciding_policies()})
+        counts = {}
+        for name in self._study.question.metrics:
+            metric = self._metrics.get(name)
+            if metric is not None and metric.parts is None:
+                with suppress(PluginError, NoReplay):  # the report names a faulty metric
+                    counts[name] = len({part for replay in replays for part in metric.defined(replay)})
+        return counts
+
     def _periods(self) -> str:
         plan = self._plan(self._study.experiment)
         policies = self._deciding_policies()
         results = self._run(first_runs(plan, {"policy": policies}))
         finished = tuple(run for run in results.finished if run.axes["policy"] in policies)
         results = replace(results, finished=finished)
-        obstacle = why_periods_fail(results)
+        needed = self._study.needed.periods
+        obstacle = why_periods_fail(results, needed)
         if not obstacle and self._study.question.metric in BY_DEADLINES.metrics:
-            return _why_misses_are_too_rare(results)
+            return _why_misses_are_too_rare(results, needed)
         return obstacle
 
     def _replays(self, wanted: Mapping[str, Collection[str]]) -> list[RunTables]:
@@ -294,7 +310,7 @@ def _move_rate(replay: RunTables) -> float:
     return 100 * _own_moves(replay)[0] / max(len(np.unique(rows[rows >= 0])), 1)
 
 
-def why_periods_fail(results: Results) -> str:
+def why_periods_fail(results: Results, needed: int = _PERIODS_OF_ONE_TEST) -> str:
     """Say why the periods of finished replays cannot give the verdicts that were asked for; "" if they can."""
     grid = Grid(results, baseline_of(results, None))
     # Among many shipped policies, one that congests the cluster is not worth the draws of all.
@@ -313,10 +329,10 @@ def why_periods_fail(results: Results) -> str:
                 late = f"{waits.crossing:.0%} of the waiting falls after the end of the job's period"
                 return f"the trace is too congested for periods: under {policy}{load}, {late}"
         most_periods = max(most_periods, int(np.any(totals_s, axis=0).sum()))
-    return _too_few_periods("jobs wait", most_periods)
+    return _too_few_periods("jobs wait", most_periods, needed)
 
 
-def _why_misses_are_too_rare(results: Results) -> str:
+def _why_misses_are_too_rare(results: Results, needed: int) -> str:
     """Say that too few periods have a missed deadline; "" if enough do. Without one, all policies tie in a period."""
     grid = Grid(results, baseline_of(results, None))
     most_periods = 0
@@ -328,11 +344,10 @@ def _why_misses_are_too_rare(results: Results) -> str:
                 replay = RunTables(whole_replay(periods[0]))
                 misses.append([deadline_misses(replay.of_window(period)).get("", 0.0) > 0 for period in periods])
         most_periods = max(most_periods, int(np.any(misses, axis=0).sum()))
-    return _too_few_periods("jobs miss deadlines", most_periods)
+    return _too_few_periods("jobs miss deadlines", most_periods, needed)
 
 
-def _too_few_periods(event: str, periods: int) -> str:
-    needed = fewest_replicates()
+def _too_few_periods(event: str, periods: int, needed: int) -> str:
     if periods >= needed:
         return ""
     return f"the trace is too short for periods: {event} in {periods} of them, and a test needs {needed}"

@@ -206,6 +206,11 @@ class StudyRequest:
         return bool(self.given.axes[SEED].values[0].at)
 
     @property
+    def has_own_replicates(self) -> bool:
+        """Whether the user chose the seeds or the replicates, or gave several job tables."""
+        return self.has_seeds or any(given.values("replicates") or given.has_tables for given in self.traces)
+
+    @property
     def is_one_replay(self) -> bool:
         """Whether the user asked for a single replay of each policy."""
         if len(self.given.axis_values[SEED]) > 1:

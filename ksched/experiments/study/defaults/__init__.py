@@ -21,9 +21,11 @@ from ksched.experiments.study.defaults import policies
 from ksched.experiments.study.defaults.per_workload import Model
 from ksched.experiments.study.defaults.question import ask, choose_primary, other_goals, title
 from ksched.experiments.study.defaults.replicates import (
+    Needed,
     choose_placed_again,
     choose_replicates,
     draws_order,
+    needed_replicates,
     read_replicates,
     warn_without_waits,
 )
@@ -56,6 +58,7 @@ class Study(NamedTuple):
         other_goals: For a search, the other primary metrics that a comparison of its candidates might have.
         without_baseline: The policies under study that got the scores of the user's baseline, as they were given.
         panel: The built-in policies among which a first replay finds the strongest, by label.
+        needed: The fewest replicates that can give a verdict.
     """
 
     experiment: Experiment
@@ -70,6 +73,7 @@ class Study(NamedTuple):
     other_goals: tuple[str, ...]
     without_baseline: policies.Fragments
     panel: policies.Fragments
+    needed: Needed
 
 
 def resolve(request: StudyRequest, model: Model, measured: Mapping[Fact, Any]) -> Study:
@@ -113,9 +117,11 @@ def resolve(request: StudyRequest, model: Model, measured: Mapping[Fact, Any]) -
     draft.apply(warn_without_waits(request, facts, asked.question, baseline.label))
     shuffled = [trace for trace in request.traces if draws_order(request, trace)]
     draft.apply(read_replicates(request, shuffled))
+    needed = Needed()
     if request.adds_runs:
         draft.apply(choose_placed_again(request, asked))
-        draft.apply(choose_replicates(request, facts, asked.question, shuffled))
+        needed = needed_replicates(request, facts, asked.question)
+        draft.apply(choose_replicates(request, facts, asked.question, shuffled, needed.replicates))
 
     # Without first replays, a report finds out by itself whether jobs waited.
     is_assumed = Fact.WAITS in facts.open or request.purpose in (Purpose.TABLES, Purpose.SIZING)
@@ -135,6 +141,7 @@ def resolve(request: StudyRequest, model: Model, measured: Mapping[Fact, Any]) -
         other_goals=goals,
         without_baseline=without_baseline,
         panel=rivals.panel,
+        needed=needed,
     )
 
 

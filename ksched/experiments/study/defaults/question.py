@@ -196,13 +196,28 @@ def choose_primary(request: StudyRequest, asked: Asked) -> Iterator[Step]:
         return
     if request.given.tune is not None:
         yield Setting("primary", list(request.given.tune.goal), asked.reason)
-    elif not (request.is_survey and asked.question.topic is WAITS):
+    elif not _surveys_waits(request, asked.question):
         yield Setting("primary", metrics, asked.reason)
     elif has_queue_policies(request, asked.question):
         reason = f"{asked.reason}, and a queue policy may buy its mean with the tail"
-        yield Setting("primary", [*metrics, "job_wait_p99"], reason)
+        yield Setting("primary", list(primary_metrics(request, asked.question)), reason)
     else:
         yield Explained("primary", metrics, f"{asked.reason}; the usual metrics are tested too")
+
+
+def primary_metrics(request: StudyRequest, question: Question) -> tuple[str, ...]:
+    """List the metrics that a report of the study tests as one family, as ``name`` or ``name.part``."""
+    if request.metrics.names:
+        return question.metrics
+    if question.metrics and not _surveys_waits(request, question):
+        return question.metrics
+    if question.metrics and has_queue_policies(request, question):
+        return (*question.metrics, "job_wait_p99")
+    return tuple(dict.fromkeys((*question.metrics, *question.further)))
+
+
+def _surveys_waits(request: StudyRequest, question: Question) -> bool:
+    return request.is_survey and question.topic is WAITS
 
 
 def title(request: StudyRequest, question: Question, baseline: str) -> str:

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from ksched.common.nouns import rounded
 from ksched.common.significance import fewest_replicates
 from ksched.common.warning_record import WarningRecord
 from ksched.experiments.file import SEED
 from ksched.experiments.study.defaults.model import starts_as_recorded
-from ksched.experiments.study.defaults.question import Asked, measures_a_saving
+from ksched.experiments.study.defaults.question import Asked, measures_a_saving, primary_metrics
 from ksched.experiments.study.draft import Setting, Step
 from ksched.experiments.study.facts import Fact, Facts, Purpose
 from ksched.experiments.study.flags import advice
@@ -18,12 +18,12 @@ from ksched.experiments.study.given_trace import GivenTrace
 from ksched.experiments.study.request import ONE_REPLAY, StudyRequest
 from ksched.features.faults import node_failures
 from ksched.question import BY_DEADLINES, MEAN_JCT, OUTAGES, TRAFFIC, WAITS, Question
-from ksched.report.metrics.registry import has_shipped_code
+from ksched.report.metrics.registry import Metric, has_shipped_code
 from ksched.traces.replicates import PERIODS, RECORDED_SEED
 
 DRAWS = 12
 _SEEDS = 9
-"""Enough for a verdict on all usual metrics."""
+"""More than one test needs, since seeds often tie."""
 _FEW_SEEDS = 3
 """Where no verdict is sought."""
 _BUSY = 0.8
@@ -38,6 +38,43 @@ _REASONS = {
     "ties": "a seed breaks ties between equally good nodes",
     "windows": "the trace can be neither cut into periods nor resampled",
 }
+
+
+class Needed(NamedTuple):
+    """The fewest replicates that can give a verdict against any opponent; 0 if ksched does not choose them.
+
+    Attributes:
+        replicates: For all primary metrics.
+        periods: For those that the periods of one replay may test.
+    """
+
+    replicates: int = 0
+    periods: int = 0
+
+
+def needed_replicates(request: StudyRequest, facts: Facts, question: Question) -> Needed:
+    """Derive them from the tests that are corrected together: one for each part of each primary metric."""
+    if request.is_one_replay or request.has_own_replicates:
+        return Needed()
+    tests = 0
+    tests_on_periods = 0
+    for text in primary_metrics(request, question):
+        name, _, part = text.partition(".")
+        metric = request.metrics.known[name]
+        parts = 1 if part else _count_parts(request, facts, metric)
+        tests += parts
+        # A user's metric may turn out to be a mean over jobs.
+        if metric.tested_by == "periods" or not has_shipped_code(metric):
+            tests_on_periods += parts
+    return Needed(fewest_replicates(max(tests, 1)), fewest_replicates(max(tests_on_periods, 1)))
+
+
+def _count_parts(request: StudyRequest, facts: Facts, metric: Metric) -> int:
+    if metric.parts is not None:
+        return max(len(metric.parts), 1)
+    if request.is_search:  # its goal is one number
+        return 1
+    return facts.get(Fact.PARTS, dict[str, int]()).get(metric.name, 1)
 
 
 def warn_without_waits(request: StudyRequest, facts: Facts, question: Question, baseline: str) -> Iterator[Step]:
@@ -91,9 +128,12 @@ def read_replicates(request: StudyRequest, shuffled: Sequence[GivenTrace]) -> It
 
 
 def choose_replicates(
-    request: StudyRequest, facts: Facts, question: Question, shuffled: Sequence[GivenTrace]
+    request: StudyRequest, facts: Facts, question: Question, shuffled: Sequence[GivenTrace], needed: int
 ) -> Iterator[Step]:
-    """Choose by what the first replays show, and never by a p-value: a second test would add false verdicts."""
+    """Choose at least the ``needed`` replicates, unless no verdict is sought.
+
+    Choose by what the first replays show, and never by a p-value: a second test would add false verdicts.
+    """
     if any(given.values("replicates") or given.has_tables for given in request.traces):
         return
     if request.has_seeds:  # they break ties, or select the cells of a named workload
@@ -104,12 +144,11 @@ def choose_replicates(
 
     # Draws of a recorded trace would only give the error of one replay's value, with its one set of failures.
     if _is_about_failures(request, question) and _draws_failures(request):
-        yield Setting("axes.seed", list(range(1, DRAWS + 1)), "each seed draws other failures, which all policies meet")
+        yield _first_seeds(max(DRAWS, needed), "each seed draws other failures, which all policies meet")
         return
     if request.rolls_out_requests:
-        seeds = list(range(1, fewest_replicates(len(question.metrics)) + 1))
         effect = _REASONS["orders" if shuffled else "ties"]
-        yield Setting("axes.seed", seeds, f"one rollout is judged, and {effect}")
+        yield _first_seeds(max(fewest_replicates(), needed), f"one rollout is judged, and {effect}")
         return
 
     if _is_mean_over_jobs(request, facts, question):
@@ -123,7 +162,7 @@ def choose_replicates(
         replicates = _shared_replicates(request, method)
     # The periods of one replay would all have the same order.
     if replicates is None or (shuffled and "periods" in replicates):
-        yield _seeds(request, question, draws_orders=bool(shuffled))
+        yield _seeds(request, question, needed, draws_orders=bool(shuffled))
         return
     if method == "periods" and (obstacle := _obstacle_to_periods(request, facts, replicates)):
         draws = _shared_replicates(request, "draws")
@@ -135,6 +174,8 @@ def choose_replicates(
         yield WarningRecord("no-periods", f"{obstacle}. {consequence}")
 
     kind = next(iter(replicates))
+    if kind not in ("cells", "windows"):  # cells set the size of the cluster, and windows give no verdict
+        replicates = replicates | {kind: max(replicates[kind], needed)}
     varied = "rollouts" if all(given.has_rollouts for given in request.traces) else kind
     yield Setting("trace.replicates", replicates, _REASONS[varied])
     is_resampled = _is_resampled(request, replicates)
@@ -225,7 +266,7 @@ def _anyone_waits(facts: Facts) -> bool:
     return bool(facts.waits().share or facts.get(Fact.OTHERS_WAIT, True))
 
 
-def _seeds(request: StudyRequest, question: Question, *, draws_orders: bool) -> Setting:
+def _seeds(request: StudyRequest, question: Question, needed: int, *, draws_orders: bool) -> Setting:
     modes = {given.mode for given in request.traces}
     reason = _REASONS["orders" if draws_orders else "ties"]
     # A survey of a snapshot only shows the range of the built-in policies.
@@ -233,8 +274,12 @@ def _seeds(request: StudyRequest, question: Question, *, draws_orders: bool) -> 
     if request.purpose is Purpose.TABLES or (modes == {"snapshot"} and not tests_snapshot):
         count = _FEW_SEEDS
     elif modes == {"inflate"}:
-        count = fewest_replicates(max(len(question.metrics), 1))
+        count = max(fewest_replicates(), needed)
         reason = "a seed draws the order of the pods, and fewer could give no verdict"
     else:
-        count = _SEEDS
+        count = max(_SEEDS, needed)
+    return _first_seeds(count, reason)
+
+
+def _first_seeds(count: int, reason: str) -> Setting:
     return Setting("axes.seed", list(range(1, count + 1)), reason)

@@ -63,3 +63,37 @@ def test_deadlines_that_few_periods_miss_get_draws(tmp_path):
 )
 def test_deadlines_that_depend_on_more_than_waits_get_draws(tmp_path, keys):
     assert planned_replicates(tmp_path, bursts([3] * 12), **keys) == {"draws": 12}
+
+
+# n replicates give no p below 2 / 2**n, and Holm's correction multiplies that by the number of tests.
+@pytest.mark.parametrize(
+    ("primary", "seeds"),
+    [(["idle_final.cpu"], 6), (["idle_final.cpu", "scheduled_pods"], 7), (["idle_final", "scheduled_pods"], 8)],
+)
+def test_a_filled_cluster_gets_seeds_for_each_part_of_each_metric(tmp_path, primary, seeds):
+    keys = {"axes": {"policy": ["default", "BestFit"]}, "trace": {"replay": {"mode": "inflate"}}, "primary": primary}
+    assert planned_replicates(tmp_path, bursts([0]), [{**NODE[0], "cpu": 4}], **keys) == seeds
+
+
+@pytest.mark.parametrize(("parts", "seeds"), [(12, 9), (13, 10)])
+def test_a_first_replay_counts_the_parts_that_a_metric_does_not_declare(tmp_path, parts, seeds):
+    (tmp_path / "mine.py").write_text(
+        "from ksched.report import metric\n"
+        "@metric('mine', title='Mine', unit='s', better='lower')\n"
+        f"def mine(run): return {{f'part{{number}}': 1.0 for number in range({parts})}}\n"
+    )
+    assert planned_replicates(tmp_path, bursts([0]), primary=["mine.py:mine"]) == seeds
+
+
+def test_separate_periods_grow_with_the_number_of_tests(tmp_path):
+    primary = ["nodes_in_use_mean", "capacity_in_use", "packing_density"]
+    assert planned_replicates(tmp_path, bursts([0] * 4), primary=primary) == {"separate_periods": 9}
+
+
+@pytest.mark.parametrize(
+    ("second", "replicates"),
+    [("tardiness_mean", {"draws": 12}), ("makespan", {"periods": 12})],
+    ids=["tested", "untested"],
+)
+def test_six_periods_with_misses_suffice_for_only_one_test(tmp_path, second, replicates):
+    assert planned_replicates(tmp_path, bursts([3, 0] * 6), primary=["deadline_misses", second]) == replicates
