@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterable
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ksched.common.nouns import count
 from ksched.common.plugin_warnings import is_about_plugin
@@ -21,6 +20,9 @@ from ksched.experiments.study.running import run_plan
 from ksched.experiments.sweep import Sweep
 from ksched.question import WAITS
 from ksched.traces.replicates import RECORDED_SEED
+
+if TYPE_CHECKING:
+    from ksched.report.data.results import RunTables
 
 RunPlan = Callable[[Plan], Sweep]
 _LONG_WAIT_S = 1800
@@ -98,23 +100,25 @@ def _try_requests(planner: StudyPlanner, run: RunPlan, workers: int) -> None:
     seeds = plan.experiment.axis_values[SEED]
     if len(seeds) == 1:
         return
-    made_before = len(planner.run_ids)
     policies = (study.baseline.label, *study.sizers)
     planner.outlook.shows_values = False
-    started = time.monotonic()
     replays = first_replays(plan, planner.counting(run), {"policy": policies})
-    round_s = time.monotonic() - started
     for replay in replays:
         planner.send(record for record in run_warnings(replay.run.facts) if is_about_plugin(record))
-    made = len(planner.run_ids) - made_before
-    if not made or len(replays) != len(policies):
+    if not _any_is_new(planner, replays) or len(replays) != len(policies):
         return
     name, _, part = study.question.metrics[0].partition(".")
     replays.sort(key=lambda replay: policies.index(replay.run.axes["policy"]))
     planner.send([describe_first_saving(replays, planner.named_metrics().known[name], part)])
     # The other runs are taken to be like these. The patches of each policy are replayed too.
     later_runs = len(plan.due) - len(replays) + len(study.sizers) * len(seeds)
-    planner.send(_long_wait(planner.given, later_runs, later_runs * round_s / max(workers, made)))
+    pace_s = planner.replay_s / max(workers, len(planner.run_ids))
+    planner.send(_long_wait(planner.given, later_runs, later_runs * pace_s))
+
+
+def _any_is_new(planner: StudyPlanner, replays: Iterable[RunTables]) -> bool:
+    """Return whether the study has just made one of some replays, instead of finding them all stored."""
+    return any(replay.run.run_id in planner.run_ids for replay in replays)
 
 
 def _long_wait(given: Experiment, runs: int, seconds: float) -> list[Message]:
@@ -145,9 +149,8 @@ def _preview(planner: StudyPlanner, run: RunPlan) -> None:
     if first_seed != str(RECORDED_SEED) or not other_seeds:
         return
     name, _, part = study.question.metrics[0].partition(".")
-    made_before = len(planner.run_ids)
     replays = first_replays(plan, planner.counting(run), {})
-    if len(planner.run_ids) == made_before or len(replays) > len(plan.experiment.axis_values["policy"]):
+    if not _any_is_new(planner, replays) or len(replays) > len(plan.experiment.axis_values["policy"]):
         return
     if values := describe_values(replays, planner.named_metrics().known[name], part):
         planner.outlook.shows_values = False

@@ -43,6 +43,7 @@ class Fact(Enum):
     RUN_TIMES = "whether a policy changes how long jobs run"
     OVERLOAD = "whether packing overloads the nodes"
     RECORD = "which scheduler matches the record"
+    BARRED = "whether the policy can get a verdict"
     PANEL = "which built-in policy is the strongest"
     JOINED_PANEL = "whether the best order and the best score are stronger together"
     MOVES = "how many pods the policy and its rival move"
@@ -96,6 +97,13 @@ class Moves(NamedTuple):
     interval_s: float
 
 
+class Barred(NamedTuple):
+    """Why no policy under study can get a verdict, and the seeds of the replays that show it."""
+
+    reasons: tuple[str, ...]
+    seeds: frozenset[str]
+
+
 class Facts:
     """The facts that have been measured, and those that a choice had to assume.
 
@@ -116,6 +124,10 @@ class Facts:
         if self._can_measure and fact not in (*self.measured, *self.open):
             self.open += (fact,)
         return cast(T, self.measured.get(fact, assumed))
+
+    def close(self) -> None:
+        """Assume every fact that is needed from now on, instead of measuring it."""
+        self._can_measure = False
 
     @property
     def open_before_panel(self) -> tuple[Fact, ...]:

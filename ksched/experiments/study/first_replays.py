@@ -16,9 +16,10 @@ from ksched.common.significance import fewest_replicates
 from ksched.errors import NoReplay, PluginError
 from ksched.experiments.file import SEED, Experiment, plain_keys, rewritten
 from ksched.experiments.plan import Plan
+from ksched.experiments.study.bars import lasting_bars
 from ksched.experiments.study.defaults import Study
 from ksched.experiments.study.defaults.panel import PACKING
-from ksched.experiments.study.facts import Fact, Moves, RecordMatch, Stops, Waits
+from ksched.experiments.study.facts import Barred, Fact, Moves, RecordMatch, Stops, Waits
 from ksched.question import BY_DEADLINES, FEW_WAITING
 from ksched.report.analysis.diagnosis import suspensions, workload_profile
 from ksched.report.analysis.grid import Grid, baseline_of
@@ -26,6 +27,7 @@ from ksched.report.analysis.judge import harmed_services
 from ksched.report.analysis.limits import risk_limits_of
 from ksched.report.analysis.measures import PolicyRecord, measure
 from ksched.report.analysis.periods import period_waits
+from ksched.report.analysis.primary import keys_of
 from ksched.report.analysis.risks import overload_of, risks_of
 from ksched.report.answer.service_sentences import harm_text, no_loss
 from ksched.report.data.measured_time import MOSTLY_LATE, timeline_of
@@ -72,6 +74,7 @@ class FirstReplays:
             Fact.STOPS: self._stops,
             Fact.RUN_TIMES: self._changes_run_times,
             Fact.RECORD: self._record,
+            Fact.BARRED: self._bars,
             Fact.MOVES: self._moves,
             Fact.MATCHED_MOVES: self._moves,
             Fact.OTHERS_WAIT: self._others_wait,
@@ -177,6 +180,21 @@ class FirstReplays:
         policies = (self._study.baseline.label, *self._study.studied)
         return any(map(has_changed_jobs, self._replays({"policy": policies, **self._every_table()})))
 
+    def _bars(self) -> Barred | None:
+        plan = self._plan(self._study.experiment)
+        policies = self._deciding_policies()
+        first = first_runs(plan, {"policy": policies, **self._every_table()})
+        results = self._run(first)
+        run_ids = {spec.run_id for spec in first.selected}
+        finished = tuple(run for run in results.finished if run.run_id in run_ids and run.axes["policy"] in policies)
+        if {run.run_id for run in finished} != run_ids:  # the study reports the failure
+            return None
+        seeds = frozenset(run.axes[SEED] for run in finished)
+        is_sample = not self._every_table() and any(_is_sample(run) for run in finished)
+        keys = keys_of(self._study.question.metrics)
+        reasons = lasting_bars(replace(results, finished=finished), keys, self._metrics, is_sample=is_sample)
+        return Barred(tuple(reasons), seeds) if reasons else None
+
     def _moves(self) -> Moves:
         study = self._study
         replays = self._replays({"policy": (*study.studied, *study.movers)})
@@ -232,6 +250,11 @@ class FirstReplays:
 
     def _replays(self, wanted: Mapping[str, Collection[str]]) -> list[RunTables]:
         return first_replays(self._plan(self._study.experiment), self._run, wanted)
+
+
+def _is_sample(run: Run) -> bool:
+    """Return whether a run replays a draw or a part of the workload, and not the trace itself."""
+    return bool(run.replicate.get("index")) and not run.is_window_of_replay
 
 
 def _overload_in(replays: list[RunTables]) -> str:

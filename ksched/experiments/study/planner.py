@@ -6,6 +6,7 @@ Resolving needs the metrics, and so pandas. It is imported late, since a run wit
 from __future__ import annotations
 
 import sys
+import time
 import warnings
 from collections.abc import Callable, Iterable
 from contextlib import nullcontext, suppress
@@ -63,6 +64,7 @@ class StudyPlanner:
         given: The experiment as the user wrote it.
         study: The resolved study, given the facts so far; None with ``defaults: fixed``.
         run_ids: The runs that its first replays have made.
+        replay_s: How long these took.
         outlook: For :func:`run_plan`, if all runs of the study are to be made.
     """
 
@@ -88,6 +90,7 @@ class StudyPlanner:
         self._facts: dict[Fact, Any] = {}
         self._panel_runs: tuple[PlannedRun, ...] = ()
         self.run_ids: list[str] = []
+        self.replay_s = 0.0
         self.outlook = StudyOutlook(lambda: self._plan(self.experiment), self.named_metrics)
         self.study: Study | None = None
         if given.defaults != "fixed":
@@ -138,7 +141,9 @@ class StudyPlanner:
                 run_panel = self.counting(run, may_fail=True)
                 self._facts[fact], self._panel_runs = rank_panel(self.study, metrics, self._plan, run_panel, stored)
             else:
-                self._facts[fact] = FirstReplays(self.study, metrics, self._plan, self.counting(run)).measure(fact)
+                # These facts only size the study, whose other runs are still reported if one policy fails.
+                run_first = self.counting(run, may_fail=fact in (Fact.BARRED, Fact.PARTS))
+                self._facts[fact] = FirstReplays(self.study, metrics, self._plan, run_first).measure(fact)
             self._resolve()
 
     def settle_runs(self, run: Callable[[Plan], Sweep], directory: Path | None = None) -> None:
@@ -232,7 +237,9 @@ class StudyPlanner:
         """Wrap ``run`` so that it adds to :attr:`run_ids`, and raises InputError if a run fails that may not."""
 
         def run_and_open(plan: Plan) -> Results:
+            started = time.monotonic()
             sweep = run(plan)
+            self.replay_s += time.monotonic() - started
             if not (may_fail and (sweep.result.done or sweep.result.kept)):
                 sweep.raise_failures()
             self.run_ids += sweep.result.done

@@ -27,12 +27,13 @@ from ksched.experiments.study.defaults.replicates import (
     draws_order,
     needed_replicates,
     read_replicates,
+    stop_after_first_replays,
     warn_without_waits,
 )
 from ksched.experiments.study.defaults.speeds import ask_about_mips
 from ksched.experiments.study.defaults.suitability import Obstacles, choose_rollout, obstacles_of
 from ksched.experiments.study.draft import Draft
-from ksched.experiments.study.facts import Fact, Facts, Message, Purpose
+from ksched.experiments.study.facts import Barred, Fact, Facts, Message, Purpose
 from ksched.experiments.study.flags import title_of
 from ksched.experiments.study.policy_traits import Baseline
 from ksched.experiments.study.request import StudyRequest
@@ -95,6 +96,7 @@ def resolve(request: StudyRequest, model: Model, measured: Mapping[Fact, Any]) -
     baseline = Baseline("", {}, {}, {}, {})
     rivals = policies.Rivals({}, (), {}, [])
     without_baseline: policies.Fragments = {}
+    barred = None
     if request.compares_policies:
         baseline, choices = policies.choose_baseline(request, facts, asked)
         draft.apply(choices)
@@ -104,7 +106,11 @@ def resolve(request: StudyRequest, model: Model, measured: Mapping[Fact, Any]) -
             request = request.with_roles(baseline.label)
         elif baseline.scores:
             without_baseline = {label: listed[label] for label, one in request.studied.items() if one.lacks_scores}
-        if request.adds_runs:
+        barred = _find_bars(request, facts)
+        if barred is not None:
+            facts.close()  # the remaining facts only choose runs that are not made
+        # The rivals that the user named stay.
+        if request.adds_runs and (barred is None or request.given.rivals):
             rivals = policies.choose_rivals(request, facts, asked.question, baseline, model)
         draft.apply(rivals.choices)
         draft.policies, choices = policies.complete_all(request, baseline, listed | rivals.fragments)
@@ -119,9 +125,13 @@ def resolve(request: StudyRequest, model: Model, measured: Mapping[Fact, Any]) -
     draft.apply(read_replicates(request, shuffled))
     needed = Needed()
     if request.adds_runs:
-        draft.apply(choose_placed_again(request, asked))
         needed = needed_replicates(request, facts, asked.question)
-        draft.apply(choose_replicates(request, facts, asked.question, shuffled, needed.replicates))
+        replicates = choose_replicates(request, facts, asked.question, shuffled, needed.replicates)
+        if barred is None:
+            draft.apply(choose_placed_again(request, asked))
+            draft.apply(replicates)
+        else:
+            draft.apply(stop_after_first_replays(request, replicates, barred))
 
     # Without first replays, a report finds out by itself whether jobs waited.
     is_assumed = Fact.WAITS in facts.open or request.purpose in (Purpose.TABLES, Purpose.SIZING)
@@ -143,6 +153,17 @@ def resolve(request: StudyRequest, model: Model, measured: Mapping[Fact, Any]) -
         panel=rivals.panel,
         needed=needed,
     )
+
+
+def _find_bars(request: StudyRequest, facts: Facts) -> Barred | None:
+    """Return why no policy under study can get a verdict, if that saves runs which ksched would add."""
+    if not (request.adds_runs and request.studied and request.purpose is Purpose.VERDICT):
+        return None
+    if request.given.tune is not None:  # the search changes the policy
+        return None
+    if request.given.rivals is not None and request.has_own_replicates:
+        return None
+    return facts.get(Fact.BARRED, None)
 
 
 def _name_subjects(draft: Draft, request: StudyRequest, question: Question) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from ksched.common.nouns import rounded
@@ -12,7 +12,7 @@ from ksched.experiments.file import SEED
 from ksched.experiments.study.defaults.model import starts_as_recorded
 from ksched.experiments.study.defaults.question import Asked, measures_a_saving, primary_metrics
 from ksched.experiments.study.draft import Setting, Step
-from ksched.experiments.study.facts import Fact, Facts, Purpose
+from ksched.experiments.study.facts import Barred, Fact, Facts, Purpose
 from ksched.experiments.study.flags import advice
 from ksched.experiments.study.given_trace import GivenTrace
 from ksched.experiments.study.request import ONE_REPLAY, StudyRequest
@@ -183,6 +183,17 @@ def choose_replicates(
         yield Setting("axes.seed", [RECORDED_SEED], "the trace itself gives the value")
     elif is_resampled and _tests_waits(request, question) and not _anyone_waits(facts):
         yield Setting("axes.seed", [RECORDED_SEED], "no job waits, so only the trace itself is replayed")
+
+
+def stop_after_first_replays(request: StudyRequest, chosen: Iterable[Step], barred: Barred) -> Iterator[Step]:
+    """Keep only the ``chosen`` replicates that have been replayed already, and those that the user asked for."""
+    for step in chosen:
+        if isinstance(step, Setting) and step.key == "trace.replicates":
+            yield step
+    if not request.has_own_replicates:
+        yield Setting("axes.seed", sorted(map(int, barred.seeds)), "no further replay could give a verdict")
+    for reason in barred.reasons:
+        yield f"no replicates or rivals are added, since {reason}"
 
 
 def _is_mean_over_jobs(request: StudyRequest, facts: Facts, question: Question) -> bool:

@@ -243,7 +243,7 @@ def test_refusing_awkward_pods_does_not_win(cli, filled_study):
         return (nodes.rows >= 0) & (not pod.gpu or pod.gpu.milli != 800)
 """)
     finding, progress = compare(cli, "shares", "--policy", "picky.py", "--rival", "FGD")
-    assert "12 kept" in progress
+    assert "1 run done" in progress and "2 kept" in progress  # its first replay rules out a verdict
     assert "dropped although" in finding and "studies: [admission]" in finding and ": better" not in finding
 
 
