@@ -25,7 +25,7 @@ from ksched.report.analysis.stored_question import earlier_metrics
 from ksched.report.data.opening import chosen_keys
 from ksched.report.data.results import Results, Run, RunTables
 from ksched.report.metrics.fairness import with_slowdown_bound
-from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric, is_shipped
+from ksched.report.metrics.registry import Function, Metric, all_metrics, find_metric, has_shipped_code, is_shipped
 
 Key = tuple[str, str]
 """(metric, part)"""
@@ -187,6 +187,20 @@ def own_metrics(known: Mapping[str, Metric]) -> list[Metric]:
     """Select the metrics that are neither built in nor installed."""
     installed = {metric.function for metric in all_metrics().values()}
     return [metric for metric in known.values() if metric.function not in installed]
+
+
+def added_metrics(results: Results, known: Mapping[str, Metric]) -> list[Metric]:
+    """Select the user's own metrics, and the installed ones that the experiment lists under ``metrics``."""
+    listed = results.experiment.get("metrics") or ()
+    if not listed and all(map(has_shipped_code, known.values())):  # this saves loading the installed ones
+        return []
+    own = {metric.name for metric in own_metrics(known)}
+    return [metric for metric in known.values() if metric.name in own or _module_reference(metric) in listed]
+
+
+def _module_reference(metric: Metric) -> str:
+    function = metric.function
+    return f"{getattr(function, '__module__', '')}:{getattr(function, '__name__', '')}"
 
 
 def chosen_metrics(results: Results) -> tuple[str, ...]:

@@ -1,7 +1,7 @@
 """List the rows of the summary table, and rank the regressions among them.
 
-The rows are the primary metrics and then the guardrail metrics. They follow from what was simulated: a guardrail is
-left out only if it is undefined, or neutral (usually zero) under every policy.
+The rows are the primary metrics, those that the user added, and then the guardrail metrics. These follow from what was
+simulated: a guardrail is left out only if it is undefined, or neutral (usually zero) under every policy.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from ksched.common import features
 from ksched.question import IDLE, MEAN_JCT, MEAN_WAIT, NODES_IN_USE, UNSCHEDULED
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.difference import Difference, MetricColumn
-from ksched.report.analysis.primary import Key, keys_of
+from ksched.report.analysis.primary import Key, added_metrics, keys_of
 from ksched.report.answer.columns import PREFERENCES, cells_of, columns_of
 from ksched.report.answer.differences import between, is_marked
 from ksched.report.answer.leaders import is_unfit
@@ -38,6 +38,7 @@ def summary_rows(comparison: Comparison, headline: MetricColumn) -> list[MetricC
     asked = {metric for metric, _ in keys_of(comparison.question.metrics)}
     primary = _primary_keys(comparison)
     keys = [(headline.metric, headline.part), *(key for key in primary if key[0] in asked)]
+    keys += added_keys(comparison)
     for guardrail in _guardrails(comparison, headline):
         if guardrail.needs_baseline and not _baseline_has(comparison, guardrail.metrics[0]):
             continue
@@ -48,6 +49,14 @@ def summary_rows(comparison: Comparison, headline: MetricColumn) -> list[MetricC
     for limit in comparison._limits.stated:
         keys += _first_defined(comparison, [(limit.metric.name, limit.part)])[:_MAX_PARTS]
     return columns_of(comparison, [*keys, *primary])
+
+
+def added_keys(comparison: Comparison) -> list[Key]:
+    """List the first parts of each metric that the user added. They get a row even if they are zero."""
+    keys = []
+    for metric in added_metrics(comparison.results, comparison.metrics):
+        keys += sorted(key for key in comparison.defined if key[0] == metric.name)[:_MAX_PARTS]
+    return keys
 
 
 def _primary_keys(comparison: Comparison) -> list[Key]:

@@ -17,8 +17,9 @@ from ksched.common.warning_record import Rank, WarningRecord
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.reasons import OBJECTIONS, Reason
 from ksched.report.answer import validity
-from ksched.report.answer.columns import cells_of, column_name
+from ksched.report.answer.columns import cells_of, column_name, columns_of
 from ksched.report.answer.differences import from_baseline, gap_closed, shown_bound
+from ksched.report.answer.guardrails import added_keys
 from ksched.report.answer.leaders import standings
 from ksched.report.answer.selection import by_swept_policy, costs_against
 from ksched.report.answer.sentences import Background, caveat, headline, limits
@@ -33,7 +34,7 @@ from ksched.report.views.sweep_points import is_grid
 _MAX_POLICIES = 8
 _MAX_VARIANTS = 12
 _MAX_FULL_TABLES = 3
-"""With more workloads, or in a grid, the terminal has only the primary metric and the regressions."""
+"""With more workloads, or in a grid, the terminal has only the primary metric, the added ones and the regressions."""
 _MAX_WORKLOADS = 20
 _MAX_WARNINGS = 6
 """Decisive warnings are all shown, however many there are."""
@@ -86,8 +87,10 @@ def _shown_rows(comparison: Comparison, policies: Sequence[str]) -> list[list[Ro
     largest: dict[object, Row] = {}
     for regression in sorted(regressions, key=lambda regression: -regression.share):
         largest.setdefault((regression.policy, regression.column), (regression.workload, regression.column))
-    primary = [(workload, answer.column) for workload in comparison.workloads[:_MAX_WORKLOADS]]
-    return [primary, list(dict.fromkeys(largest.values()))]
+    columns = dict.fromkeys([answer.column, *columns_of(comparison, added_keys(comparison))])
+    tables = [[(workload, column) for workload in comparison.workloads[:_MAX_WORKLOADS]] for column in columns]
+    shown = {row for table in tables for row in table}
+    return [*tables, [row for row in dict.fromkeys(largest.values()) if row not in shown]]
 
 
 def _shown_policies(comparison: Comparison) -> list[str]:
