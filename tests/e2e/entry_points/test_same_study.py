@@ -98,6 +98,7 @@ def values(metric):
 def test_every_entry_point_makes_the_same_replays(cli, monkeypatch, write, has_prices, autoscales):
     monkeypatch.setenv("KSCHED_DATA", str(Path.cwd()))
     monkeypatch.setattr("ksched.experiments.study.defaults.replicates._SEEDS", 1)
+    monkeypatch.setattr("ksched.experiments.study.defaults.replicates.fewest_replicates", lambda *_: 1)
     trace = write()
     keys = {}
     options = ["--policy", "keep.py", "--arg", "spare=4000"]

@@ -174,11 +174,12 @@ def choose_replicates(
         yield WarningRecord("no-periods", f"{obstacle}. {consequence}")
 
     kind = next(iter(replicates))
-    if kind not in ("cells", "windows"):  # cells set the size of the cluster, and windows give no verdict
+    is_resampled = _is_resampled(request, replicates)
+    # Cells set the size of the cluster, windows give no verdict, and resampled draws have no smallest p-value.
+    if kind not in ("cells", "windows") and not is_resampled:
         replicates = replicates | {kind: max(replicates[kind], needed)}
     varied = "rollouts" if all(given.has_rollouts for given in request.traces) else kind
     yield Setting("trace.replicates", replicates, _REASONS[varied])
-    is_resampled = _is_resampled(request, replicates)
     if request.is_search and (is_resampled or kind == "separate_periods"):
         yield Setting("axes.seed", [RECORDED_SEED], "the trace itself gives the value")
     elif is_resampled and _tests_waits(request, question) and not _anyone_waits(facts):
