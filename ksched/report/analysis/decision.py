@@ -17,6 +17,7 @@ from ksched.report import statistics
 from ksched.report.analysis.difference import INCOMPARABLE, TRADE_OFF, Bar, Estimate, Sides, Verdict
 from ksched.report.analysis.judge import Eligibility
 from ksched.report.analysis.reasons import NO_INTERVAL, WITHOUT_SPREAD, Reason
+from ksched.report.analysis.rules import Conflict, Violation
 
 
 class Family(NamedTuple):
@@ -45,7 +46,7 @@ def decide(estimate: Estimate, family: Family | None, eligibility: Eligibility) 
     differs = estimate.found.difference or any(cell.found.difference for cell in estimate.cells)
     if not differs and estimate.obstacle in WITHOUT_SPREAD:
         return replace(verdict, name="equal", reason=Reason.TIED)
-    if family is not None and verdict.bar is not None and verdict.bar.is_mutual:
+    if family is not None and verdict.bar is not None and _is_beyond_tests(estimate, verdict.bar):
         return replace(verdict, name=INCOMPARABLE, reason=Reason.BARRED)
 
     if reason := next(_reasons_against(estimate, family, verdict), None):
@@ -58,6 +59,11 @@ def decide(estimate: Estimate, family: Family | None, eligibility: Eligibility) 
     if estimate.metric.better == "none":
         name = "higher" if estimate.is_higher else "lower"
     return replace(verdict, name=name, reason=Reason.SIGNIFICANT)
+
+
+def _is_beyond_tests(estimate: Estimate, bar: Bar) -> bool:
+    """Return whether a bar decides without a test. A study adds no replicates once its leader has broken a rule."""
+    return bar.is_mutual or (isinstance(bar.gap, Violation) and math.isnan(estimate.typical.p))
 
 
 def _reasons_against(estimate: Estimate, family: Family | None, verdict: Verdict) -> Iterator[Reason]:
@@ -110,7 +116,9 @@ def _bar(estimate: Estimate, eligibility: Eligibility, *, with_limits: bool) -> 
     for cell in _agreeing(estimate):
         gap = eligibility.gap(leader, follower, cell.workload, metric, with_limits=with_limits)
         if gap is not None:
-            bars.append(Bar(leader, follower, gap, (cell.workload,)))
+            # A conflict bars both, so it names them in one order.
+            named = sides if isinstance(gap, Conflict) else (leader, follower)
+            bars.append(Bar(*named, gap, (cell.workload,)))
     if metric.better == "none":  # nobody is ahead
         bars = [bar for bar in bars if bar.is_mutual]
     # A reason that voids the result comes before a trade-off.

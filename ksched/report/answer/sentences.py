@@ -174,7 +174,9 @@ def _line(answer: Answer, matchup: Matchup) -> str:
 def _result(answer: Answer, matchup: Matchup) -> str:
     result = matchup.result
     policy = result.policy
-    opponent = result.other + _scope(answer, result)
+    opponent = result.other
+    if result.cells:
+        opponent += f" over {_share(len(result.cells), len(answer.workloads), answer.workload_noun)}"
     noun = result.metric.noun(result.part)
     bar = result.decision.bar
     if bar and result.is_void:
@@ -185,6 +187,9 @@ def _result(answer: Answer, matchup: Matchup) -> str:
         degree = "the same" if result.is_zero else "almost the same"
         return f"{policy} has {degree} {noun} as {opponent} ({_value_texts(result)[1]})"
 
+    for kind in ("exact", "outcomes"):
+        if policy in answer.assumptions.foresight.get(kind, ()):
+            opponent += f", given {_FORESIGHT[kind]}"
     values = _values(result) + _interval(answer, result)
     but = f", but {_fault(answer, bar, policy)}" if bar else ""
     if result.verdict in ("better", "worse"):
@@ -193,16 +198,6 @@ def _result(answer: Answer, matchup: Matchup) -> str:
         return f"{policy} is a trade-off against {opponent}: {clause(result)} ({values}){but}"
     link = "as" if result.is_zero else "than"
     return f"{policy} has {clause(result)} {link} {opponent} ({values}){_doubt(matchup)}{but}"
-
-
-def _scope(answer: Answer, result: Difference) -> str:
-    """Name the workloads of a mean, and any knowledge of the future that a result rests on."""
-    covered = len(result.cells)
-    scope = f" over {_share(covered, len(answer.workloads), answer.workload_noun)}" if covered else ""
-    for kind in ("exact", "outcomes"):
-        if result.policy in answer.assumptions.foresight.get(kind, ()):
-            scope += f", given {_FORESIGHT[kind]}"
-    return scope
 
 
 def _share(number: int, total: int, noun: str) -> str:
