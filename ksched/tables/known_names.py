@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 
 Kind = Literal[
     "resource",
+    "literal resource",
     "limit",
     "label",
     "label value",
@@ -47,7 +48,8 @@ Kind = Literal[
     "field",
 ]
 """A plain label or annotation is a node's. A field is one that imports drop. An "unshown" name is a warning.
-The name of a label value or a preference is ``key=value``, and that of an empty column is like ``job NAME``."""
+The name of a label value or a preference is ``key=value``, and that of an empty column is like ``job NAME``.
+A literal resource is also noted as a resource, and is missing only if the input has those GPUs under another name."""
 
 COLUMN_KEYS = {
     "user": USER_LABEL,
@@ -141,6 +143,8 @@ class KnownNames:
             return any(column in wanted for column in self._columns())
         if kind == "estimate":
             return ESTIMATED_RUN in self.names["pod annotation"]
+        if kind == "literal resource":
+            return not self._counts_gpus(name)
         if kind in ("resource", "limit") and self._counts_gpus(name):
             return True
         return name in self.names[kind] or (kind == "resource" and name in self._requested)
@@ -151,9 +155,12 @@ class KnownNames:
         has_gpus = self._has_gpus or not present.isdisjoint(GPU_RESOURCES)
         return has_gpus and means_whole_gpus(name, present)
 
-    def resource_correction(self, name: str) -> str:
+    def resource_correction(self, kind: Kind, name: str) -> str:
         """Say what to read in place of a resource that no node or pod has; "" if the input has nothing like it."""
         present = self.names["resource"] | self._requested
+        if kind == "literal resource":
+            written = None if self.has(kind, name) else _similar_resource(name, present)
+            return f'write "{written}": as in Kubernetes, this plugin takes names literally' if written else ""
         if name in present or name in self.names["limit"] or self._counts_gpus(name):
             return ""
         meant = _meant_resource(name, present)
@@ -193,6 +200,8 @@ class KnownNames:
         """Say that a name is missing, and what there is instead."""
         if kind == "unshown":
             return name
+        if kind == "literal resource":
+            return f'no node has a resource "{name}"; {self.resource_correction(kind, name) or "it reads as 0"}'
         if kind in ("label value", "preference"):
             return self._describe_value(kind, name)
         if kind == "field" and name.endswith("annotations"):

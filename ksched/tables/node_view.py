@@ -608,6 +608,8 @@ class NodeView:
         amounts = read(resources)
         if self._table.resource_rows(resources) is not None:
             return amounts
+        for resource in resources:
+            note("literal resource", resource)
         is_known = np.array([resource in self._table.resources for resource in resources])
         return np.where(is_known[:, None], amounts, 0)
 

@@ -536,6 +536,15 @@ class PodView:
                 note("resource", resource)
         return amount
 
+    def literal_request(self, resource: str) -> int:
+        """Return the effective request under exactly this name, as kube-scheduler reads it; 0 where absent."""
+        amount = self.info.requests.get(resource)
+        if amount is None:
+            note("resource", resource)
+            note("literal resource", resource)
+            return 0
+        return amount
+
     @property
     def limits(self) -> Mapping[str, int]:
         """Effective limit per resource, in the units of :attr:`requests`. A container without a limit adds nothing."""

@@ -70,6 +70,7 @@ _DECISIVE: tuple[Kind, ...] = (
 true value unless it is misnamed, and so is a label value that does not occur."""
 _HINTS_ONLY: tuple[Kind, ...] = ("label value", "preference", "unshown", "field")
 """These kinds are worth a warning, but are no input whose lack could make a plugin fail."""
+_OF_RESOURCES: tuple[Kind, ...] = ("resource", "literal resource", "limit")
 _RUN_TIMES = ("estimated_run_s", "requested run time")
 _ANNOTATIONS = {"annotation": "node.metadata.annotations", "pod annotation": "pod.annotations"}
 _DROPPED_FIELDS = {
@@ -243,12 +244,12 @@ class UnknownNames(dict[tuple[Kind, str], UnknownName]):
 
     def check_resources(self) -> None:
         """Raise PluginError for a resource that read as 0 because the input has it under a similar name."""
-        read = [(unknown, plugin) for unknown, plugin in self._unreported if unknown.kind in ("resource", "limit")]
+        read = [(unknown, plugin) for unknown, plugin in self._unreported if unknown.kind in _OF_RESOURCES]
         if not read:
             return
         known = self._known()
         for unknown, plugin in read:
-            if fix := known.resource_correction(unknown.name):
+            if fix := known.resource_correction(unknown.kind, unknown.name):
                 problem = f'no node or pod has a resource "{unknown.name}", so it read as 0 ({unknown.place})'
                 raise PluginError(problem, where=plugin and f"plugin {plugin}", hint=fix)
 

@@ -54,13 +54,14 @@ class Utilization:
         self.nodes = nodes
         self.resources = tuple(dict.fromkeys((*thresholds, CPU, MEMORY, PODS)))
         self.named = len(thresholds)
-        self.offered = nodes.allocatable_of(self.resources).astype(np.float64)
+        self.offered = nodes.room_for(self.resources, empty=True).astype(np.float64)
         self.used = np.array([self._of_nodes(resource) for resource in self.resources])
         # Upstream's order of operations decides about a node that is exactly at a threshold.
         self.percent = np.divide(self.used, self.offered, out=np.zeros_like(self.used), where=self.offered > 0) * _ALL
 
     def _of_nodes(self, resource: str) -> FloatArray:
-        return self.nodes.requested(resource).astype(np.float64)
+        requested = self.nodes.room_for((resource,), empty=True) - self.nodes.room_for((resource,))
+        return requested[0].astype(np.float64)
 
     def _of_pod(self, pod: PodView, resource: str) -> float:
         return pod.requests.get(resource, 0)

@@ -56,7 +56,7 @@ class NodeResourcesBalancedAllocation:
 
     def pre_score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Status | None:
         """Skip pods that request none of the resources, since v1.33."""
-        wanted = any(pod.request(resource.name) for resource in self._resources)
+        wanted = any(pod.literal_request(resource.name) for resource in self._resources)
         return Status.skip() if self._skips_best_effort and not wanted else None
 
     def score(self, cycle: Cycle, pod: PodView, nodes: NodeView) -> Int64Array:
@@ -67,9 +67,11 @@ class NodeResourcesBalancedAllocation:
         if len(share.names) < 2:
             # One resource is always balanced: a pod changes nothing.
             return np.full(len(nodes), 75 if self._scores_improvement else 100, dtype=np.int64)
-        allocatable, requested = nodes.allocatable_of(share.names), nodes.requested_of(share.names)
+        requested = nodes.requested_of(share.names)
         if share.extended:
-            allocatable, requested = with_devices(nodes, share.names, allocatable, requested)
+            allocatable, requested = with_devices(nodes, share.names, requested)
+        else:
+            allocatable = nodes.allocatable_of(share.names)
         present = None
         if np.count_nonzero(allocatable) != allocatable.size:
             present = allocatable > 0

@@ -183,9 +183,11 @@ class NodeResourcesFit:
         share: PodShare | None = cycle.state.get(("Score", self.name))
         if share is None:
             share = cycle.state["Score", self.name] = pod_share(self._resources, pod, with_defaults=True)
-        allocatable, requested = nodes.allocatable_of(share.names), nodes.nonzero_requested_of(share.names)
+        requested = nodes.nonzero_requested_of(share.names)
         if share.extended:
-            allocatable, requested = with_devices(nodes, share.names, allocatable, requested)
+            allocatable, requested = with_devices(nodes, share.names, requested)
+        else:
+            allocatable = nodes.allocatable_of(share.names)
         requested = requested + share.added
         everywhere = np.count_nonzero(allocatable) == allocatable.size
         if everywhere and not self._is_ratio:

@@ -65,7 +65,7 @@ def pod_share(resources: tuple[ResourceSpec, ...], pod: PodView, *, with_default
     for resource in resources:
         name = resource.name
         defaulted = with_defaults and name in _DEFAULTED
-        added = pod.nonzero_requests[name] if defaulted else pod.request(name)
+        added = pod.nonzero_requests[name] if defaulted else pod.literal_request(name)
         if name in NATIVE_RESOURCES or (added and is_scalar(name)):
             names.append(name)
             amounts.append(added)
@@ -82,8 +82,9 @@ class Amounts(NamedTuple):
     taken: Int64Array
 
 
-def with_devices(nodes: NodeView, names: tuple[str, ...], allocatable: Int64Array, taken: Int64Array) -> Amounts:
+def with_devices(nodes: NodeView, names: tuple[str, ...], taken: Int64Array) -> Amounts:
     """Return the amounts of ``names``, counting devices for extended resources absent from allocatable."""
+    allocatable = nodes.room_for(names, empty=True)  # GPUs of another name do not count
     for place, name in enumerate(names):
         if name in NATIVE_RESOURCES or not nodes.served(name):
             continue

@@ -45,7 +45,7 @@ class NodeResourcesAllocatable:
         """Return the weighted mean of each node's allocatable amounts, negated in mode Least."""
         total = np.zeros(nodes.n, dtype=np.int64)
         for resource, weight in self._weights.items():
-            total += weight * nodes.allocatable(resource)
+            total += weight * nodes.room_for((resource,), empty=True)[0]
         return self._sign * (total // sum(self._weights.values()))
 
     def normalize_score(self, cycle: Cycle, pod: PodView, scores: Int64Array) -> Int64Array:

@@ -5,13 +5,18 @@ import pandas as pd
 import pytest
 
 import ksched
+from ksched.errors import KschedError
 from ksched.objects.gpu import GPU_MILLI
 from ksched.runs.policies import ANY_CLUSTER, complete
 from ksched.runs.policies.reading import read_policy
 from ksched.tables import NodeView, PodView
 from ksched.tables.known_names import KnownNames
 from ksched.tables.loaded_nodes import ExpectedNodes
-from ksched.testing import make_node, make_pod, make_table
+from ksched.testing import ask, make_node, make_pod, make_table
+from ksched_plugins.descheduler.utilization import Utilization
+from ksched_plugins.kubernetes.node_resources_balanced_allocation import NodeResourcesBalancedAllocation
+from ksched_plugins.kubernetes.node_resources_fit import NodeResourcesFit
+from ksched_plugins.packing.node_resources_allocatable import NodeResourcesAllocatable
 from tests.unit.live.harness import in_loop, live
 
 NVIDIA = "nvidia.com/gpu"
@@ -61,6 +66,38 @@ def test_the_name_of_a_vendor_leaves_out_other_vendors():
     assert not KnownNames(table).has("resource", NVIDIA)
 
 
+def fit_args(*names):
+    return {"scoringStrategy": {"type": "MostAllocated", "resources": [{"name": name} for name in names]}}
+
+
+UPSTREAM_SCORES = {
+    NodeResourcesFit: fit_args("cpu", NVIDIA),
+    NodeResourcesBalancedAllocation: {"resources": [{"name": "cpu"}, {"name": NVIDIA}]},
+    NodeResourcesAllocatable: {"resources": [{"name": NVIDIA, "weight": 1}]},
+}
+
+
+@pytest.mark.parametrize("plugin", UPSTREAM_SCORES)
+@pytest.mark.parametrize(
+    ("offered", "wanted", "counts_gpus"),
+    [(NVIDIA, NVIDIA, True), (GPU_MILLI, GPU_MILLI, False), (GPU_MILLI, NVIDIA, False)],
+)
+def test_an_upstream_score_counts_only_the_resource_that_it_names(plugin, offered, wanted, counts_gpus):
+    nodes = [gpu_node("small", offered, 2), gpu_node("large", offered, 8)]  # they differ only in their GPUs
+    scorer = plugin(plugin.Args.model_validate(UPSTREAM_SCORES[plugin]))
+    pod = make_pod("new", requests={"cpu": 1, wanted: 2000 if wanted == GPU_MILLI else 2})
+    small, large = ask(scorer, pod, nodes).raw.values()
+    assert (small != large) == counts_gpus
+
+
+@pytest.mark.parametrize(("written", "percent"), [(NVIDIA, 75), (GPU_MILLI, 0)])
+def test_the_descheduler_counts_only_the_resource_that_it_names(written, percent):
+    table = make_table([gpu_node("a", written, 4)], [(gpu_pod("old", written, 3), "a")])
+    utilization = Utilization(NodeView(table), {NVIDIA: 50})
+    assert utilization.percent[0].tolist() == [percent]
+    assert utilization.used[0].tolist() == [4 * percent / 100]
+
+
 def packing(resource):
     class Packing:
         name = "Packing"
@@ -82,6 +119,13 @@ def test_a_score_packs_the_gpus_of_a_table(name, gpus):
     first, second, large = result.table("pods").sort_values("t_create_us")["node"]
     assert first == second != large
     assert result.table("jobs")["wait_s"].max() < 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", NAMES)
+def test_an_upstream_score_is_told_the_name_of_a_tables_gpus(name):
+    with pytest.raises(KschedError, match=f'write "{GPU_MILLI}"'):
+        evaluate({"args": {"NodeResourcesFit": fit_args(name)}})
 
 
 @pytest.mark.slow

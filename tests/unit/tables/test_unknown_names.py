@@ -129,5 +129,5 @@ def test_limits_add_up_as_requests_do_and_overhead_needs_a_limit():
 def test_a_resource_is_misnamed_only_if_the_input_has_a_similar_one(read, present, meant):
     known = KnownNames(TABLE)
     known.names["resource"] = {"cpu", "memory", present}
-    fix = known.resource_correction(read)
+    fix = known.resource_correction("resource", read)
     assert f'"{meant}"' in fix if meant else fix == ""
