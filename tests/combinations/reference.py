@@ -8,6 +8,8 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import pairwise
+from typing import NamedTuple
 
 import pandas as pd
 
@@ -333,32 +335,102 @@ def _job_carbon(run: Observed) -> dict[tuple[str, str], float]:
     return {("job_carbon", ""): grams / 1000}
 
 
-def _placement_metrics(run: Observed) -> dict[tuple[str, str], float]:
-    first, last = min(_arrivals(run)), max(_arrivals(run))
-    is_cut = run.scenario.windowed or set(run.scenario.replicates or ()) - {"separate_periods"}
-    if first == last or is_cut:
+def _placement_metrics(run: Observed) -> dict[tuple[str, str], float | None]:
+    """Sum the time of the nodes that have a pod. Only a horizon cuts that sum."""
+    replicates = run.scenario.replicates or {}
+    is_whole_trace = set(replicates) == {"separate_periods"} and run.seed == 42
+    if run.scenario.windowed or (replicates and not is_whole_trace):
         return {}
-    planned_end = _planned_end(run)
-    last = planned_end or last
-    times = sorted({first, last, *(time for time in run.instants if first < time < last)})
-    counts = [len(_nodes_up(run, time) & {pod["node"] for pod in run.holding(time)}) for time in times]
+
+    horizon = round(pd.Timedelta(run.scenario.replay.get("horizon", 0)).total_seconds() * US)
+    stays = _planned_stays(run)
+    spans = [(stay.begin, stay.end) for stay in stays if stay.end is not None]
+    if any(job.after for job in run.scenario.jobs):
+        spans = _workflow_spans(run)
+    planned_end = horizon or math.floor(max([*_arrivals(run), *(end for _, end in spans)]))
+    if not horizon and _is_start_up(stays, planned_end):
+        return {("nodes_in_use_mean", ""): len(_nodes_in_use(run, run.end_us, math.inf))}
+
+    first = min(_arrivals(run))
+    last = horizon or run.end_us
+    times = sorted({first, last, *(time for time in (*run.instants, planned_end) if first < time < last)})
+    counts = [len(_nodes_in_use(run, time, planned_end)) for time in times[:-1]]
+    if not counts:
+        return {}
     area = sum(count * (following - time) for count, time, following in zip(counts, times, times[1:], strict=False))
-    if planned_end:  # unlike the last arrival, it does not belong to the peak
-        counts.pop()
-    return {("nodes_in_use_mean", ""): area / (last - first), ("nodes_in_use_max", ""): max(counts)}
+    expected = {("node_hours_in_use", ""): area / US / 3600, ("nodes_in_use_max", ""): max(counts)}
+    if horizon:
+        expected["nodes_in_use_mean", ""] = area / (horizon - first)
+    elif _has_fixed_capacity(run):
+        if not any(job.after for job in run.scenario.jobs):
+            spans += [(stay.begin, planned_end) for stay in stays if stay.end is None]
+        planned = max(_covered(spans), _least_time(run, stays, planned_end))
+        expected["nodes_in_use_mean", ""] = area / planned
+    return expected
 
 
-def _planned_end(run: Observed) -> int | None:
-    """Return when all replicas would end without waits, if most of them run mainly after the last arrival."""
-    # A period ends with its last arrival. The whole trace has the usual seed.
-    if "separate_periods" in (run.scenario.replicates or {}) and run.seed != 42:
-        return None
-    horizon = pd.Timedelta(run.scenario.replay.get("horizon", 0)).total_seconds() * US
-    spans = _workflow_spans(run) if any(job.after for job in run.scenario.jobs) else _replica_spans(run, horizon)
-    last_arrival = max(begin for begin, _ in spans)
-    if 2 * sum(end - last_arrival > last_arrival - begin for begin, end in spans) <= len(spans):
-        return None
-    return round(min(max(end for _, end in spans), horizon or math.inf))
+def _nodes_in_use(run: Observed, time: int, planned_end: float) -> set[str]:
+    """Return the nodes with a pod. One that never ends counts until all jobs would have ended without waits."""
+    pods = [pod for pod in run.holding(time) if pod["t_end_us"] is not None or time < planned_end]
+    return _nodes_up(run, time) & {pod["node"] for pod in pods}
+
+
+class Stay(NamedTuple):
+    """When a replica would run if it did not wait. The ``end`` is None if it never ends."""
+
+    begin: int
+    end: int | None
+    replica: dict
+
+
+def _planned_stays(run: Observed) -> list[Stay]:
+    """List the stays of the replicas that some node is large enough for."""
+    jobs = {job.name: job for job in run.scenario.jobs}
+    has_dependencies = any(job.after for job in jobs.values())
+    stays = []
+    for (name, _), row in run.replicas.items():
+        if row["state"] == "never_started" and _exceeds_every_node(run, row):
+            continue
+        begin = jobs[name].submit * US if has_dependencies else row["t_submit_us"]
+        end = row["t_end_us"]
+        if row["nominal_s"] is not None:
+            end = begin + math.floor(row["nominal_s"] / _top_speed(run, name) * US + 1e-3)
+        stays.append(Stay(begin, end, row))
+    return stays
+
+
+def _exceeds_every_node(run: Observed, replica: dict) -> bool:
+    nodes = run.tables["nodes"]
+    return bool(nodes) and any(all(replica[key] > node[key] for node in nodes) for key in ("cpu_milli", "memory_b"))
+
+
+def _is_start_up(stays: list[Stay], planned_end: int) -> bool:
+    """Tell whether pods that never end are all but 1% of the workload. Those of a scenario arrive within an hour."""
+    lasting = [planned_end - stay.begin for stay in stays if stay.end is None]
+    ending = [stay.end - stay.begin for stay in stays if stay.end is not None]
+    return bool(lasting) and sum(ending) <= 0.01 * sum(lasting)
+
+
+def _has_fixed_capacity(run: Observed) -> bool:
+    nodes = run.tables["nodes"]
+    return "node_costs" not in run.tables and not any(node["t_add_us"] or node["t_remove_us"] for node in nodes)
+
+
+def _covered(spans: list[tuple[float, float]]) -> float:
+    """Return the time that lies in at least one span."""
+    edges = sorted({time for span in spans for time in span})
+    return sum(right - left for left, right in pairwise(edges) if any(begin <= left < end for begin, end in spans))
+
+
+def _least_time(run: Observed, stays: list[Stay], planned_end: int) -> float:
+    """Divide the work by the capacity, in the scarcest resource."""
+    times = []
+    for column in RESOURCES.values():
+        offered = sum(capacity(node, column) for node in run.tables["nodes"])
+        work = sum(stay.replica[column] * ((stay.end or planned_end) - stay.begin) for stay in stays)
+        if offered:
+            times.append(work / offered)
+    return max(times)
 
 
 def _workflow_spans(run: Observed) -> list[tuple[float, float]]:
@@ -371,18 +443,6 @@ def _workflow_spans(run: Observed) -> list[tuple[float, float]]:
         return begin + max(seconds or 0 for seconds in job.run_times) / speed
 
     return [(job.submit * US, end_s(job) * US) for job in run.submitted]
-
-
-def _replica_spans(run: Observed, horizon: float) -> list[tuple[float, float]]:
-    rows = list(run.replicas.values())
-    spans = [
-        (row["t_submit_us"], row["t_submit_us"] + row["nominal_s"] / _top_speed(run, name) * US)
-        for (name, _), row in run.replicas.items()
-        if row["nominal_s"] is not None
-    ]
-    deletions = [row["t_end_us"] for row in rows if row["nominal_s"] is None and row["t_end_us"] is not None]
-    endless = horizon or max(*(end for _, end in spans), *deletions, *_arrivals(run), 0)
-    return spans + [(row["t_submit_us"], row["t_end_us"] or endless) for row in rows if row["nominal_s"] is None]
 
 
 def _nodes_up(run: Observed, time: int) -> set[str]:

@@ -13,11 +13,10 @@ import numpy as np
 import pandas as pd
 import pytest
 import yaml
-from ksched.report.answer.grid_estimates import GridEstimates
 
 import ksched
 from ksched.common.files import scratch_folder
-from ksched.report.data.counting import state_periods
+from ksched.report.answer.differences import from_baseline
 from ksched.traces import write_trace
 from tests.combinations.features import draw_scenario
 from tests.combinations.scenario import Job
@@ -115,27 +114,30 @@ def test_the_first_sentence_has_the_sign_of_the_plain_means(seed):
     if not answer.grid_results:
         assert answer.obstacle is not None
         return
-    overall = answer.grid_results[0].difference
+    overall = answer.grid_results[0].result
     pairs = comparison.pairs.query("metric == @answer.column.metric and part == @answer.column.part")
     means = pairs.groupby(["policy", "workload"])[["value", "baseline"]].mean().groupby("policy").mean()
     own = means["value"]["mine"]
     other = means["value"].get(overall.other, means["baseline"]["mine"])
     assert (overall.value, overall.other_value) == pytest.approx((own, other))
-    word = re.search(r"\b(lower|fewer|higher|more|the same)\b", str(answer).partition("settings, ")[2])[1]
+    word = re.search(r"\b(lower|fewer|higher|more|the same)\b", str(answer).partition(overall.policy)[2])[1]
     sign = {"lower": -1, "fewer": -1, "the same": 0}.get(word, 1)
     assert sign == (0 if math.isclose(own, other) else np.sign(own - other))
 
 
 @seeds
-def test_one_period_explains_the_imbalance_of_all_policies(seed):
+def test_the_imbalance_is_a_mean_weighted_by_the_running_requests(seed):
     comparison = study(seed)
     for runs in paired_runs(comparison):
-        # Which period that is, is tested with the nodes in use.
-        (periods,) = {tuple(state_periods(comparison.tables(run))) for run in runs.values()}
-        ((begin_us, end_us),) = periods
-        times = np.unique(np.clip([*instants(runs), end_us], begin_us, end_us))
-        for run in runs.values():
-            by_hand = np.average(100 * shares_at(run, times).std(axis=1)[:-1], weights=np.diff(times))
+        for policy, run in runs.items():
+            times = instants({policy: run})
+            shares = shares_at(run, times)
+            imbalances = 100 * shares.std(axis=1)
+            requests = shares @ run.table("nodes")["cpu_milli"].to_numpy(float)
+            if run.table("pods")["t_end_us"].isna().all():  # only the final state counts
+                by_hand = imbalances[-1]
+            else:
+                by_hand = np.average(imbalances[:-1], weights=requests[:-1] * np.diff(times))
             assert reported(comparison, run, "imbalance_mean", "cpu") == pytest.approx(by_hand, abs=1e-3)
     assert "different-periods" not in {warning.kind for warning in comparison.answer.warnings}
 
@@ -164,17 +166,18 @@ def test_a_further_win_never_turns_a_gain_into_a_loss(seed):
 
     def gain(axis, values):
         some = replace(results, finished=[run for run in results.finished if run.axes[axis] in values])
-        return GridEstimates(ksched.compare(some), column).gain("mine")
+        overall = from_baseline(ksched.compare(some), "mine", "", column)
+        return overall.other_value - overall.value if overall else 0  # lower is better in all METRICS
 
     for axis in ("load", "seed"):
         added, *others = reversed(results.axes[axis])
         if gain(axis, others) > 0 and gain(axis, [added]) >= 0:
-            assert GridEstimates(comparison, column).gain("mine") > 0
+            assert gain(axis, results.axes[axis]) > 0
 
 
 def verdicts(comparison):
     answer = comparison.answer
-    differences = [result.difference for result in answer.grid_results]
+    differences = [matchup.result for matchup in answer.grid_results]
     return answer.best_built_in, answer.panel_ties, [(one.other, one.verdict, one.is_worse) for one in differences]
 
 
@@ -199,8 +202,8 @@ def test_the_order_of_files_changes_no_value_or_verdict(seed):
 def test_a_copy_of_a_built_in_policy_never_gains_on_the_best_one(seed):
     answer = study(seed).answer
     assert answer.panel_size > 1 and not answer.panel_cell
-    for result in answer.grid_results:
-        overall = result.difference
+    for matchup in answer.grid_results:
+        overall = matchup.result
         if overall.other in (answer.best_built_in, *answer.panel_ties) and overall.is_comparable:
             assert overall.is_zero or overall.is_worse
 

@@ -84,7 +84,7 @@ def test_several_zones_match_a_sum_over_minutes(tmp_path, seed):
                 held = [pod for pod in own if pod["t_scheduled_us"] <= minute * 60e6 < pod["t_end_us"]]
                 load = sum(pod["cpu_milli"] for pod in held) / 1000 / node["cpu"]
                 job_kwh = load * (node["max_watts"] - node["idle_watts"]) * node["pue"] / 60_000
-                kwh = job_kwh + node["idle_watts"] * node["pue"] / 60_000
+                kwh = job_kwh + bool(held) * node["idle_watts"] * node["pue"] / 60_000
                 expected["energy"] += kwh
                 expected["job_energy"] += job_kwh
                 expected["carbon"] += kwh * rate["carbon"] / 1000
@@ -122,7 +122,8 @@ def test_a_run_stores_only_its_own_span_of_a_signal(tmp_path):
 def test_a_packing_problem_is_judged_by_its_power(tmp_path):
     nodes = [NODE | {"name": name, "idle_watts": 100, "max_watts": 500} for name in "abc"]
     policies = {"default": {}, "thrifty": {"score": {"PowerAware": 1}}, "packed": {"score": {"BestFit": 1}}}
-    policies["own model"] = {"score": {"PowerAware": 1, "NodeResourcesFit": 1}, "args": {"PowerAware": {"energy": {}}}}
+    always_on = {"PowerAware": {"energy": {"switch_off_empty": False}}}
+    policies["own model"] = {"score": {"PowerAware": 1, "NodeResourcesFit": 1}, "args": always_on}
     keys = {"energy": {"switch_off_empty": True}, "defaults": "auto", "seed": 1}
     sweep = run(tmp_path, [{"name": name, "cpu": 1, "mem_gb": 1} for name in "xyz"], nodes, None, policies, **keys)
     comparison = ksched.compare(sweep.results)
@@ -136,6 +137,6 @@ def test_a_packing_problem_is_judged_by_its_power(tmp_path):
 def test_a_power_model_is_not_said_to_be_hidden_from_a_plugin_that_no_policy_has(tmp_path):
     nodes = [NODE | {"name": name, "idle_watts": 100, "max_watts": 500} for name in "ab"]
     policies = {"default": {}, "packed": "MostAllocated"}
-    keys = {"energy": {"switch_off_empty": True}, "seed": 1}
+    keys = {"energy": {"switch_off_empty": False}, "seed": 1}
     sweep = run(tmp_path, [{"name": "x", "cpu": 1, "mem_gb": 1}], nodes, None, policies, **keys)
     assert "PowerAware" not in str(ksched.compare(sweep.results).answer)

@@ -83,8 +83,9 @@ def test_random_jobs_on_many_nodes_equal_a_sum_over_seconds(model, cluster, poli
         for node in nodes:
             own = [pod for pod in running if pod.node == node["name"]]
             gpus = sum(pod.gpu_count for pod in own)
-            total += 100 + 70 * math.ceil(sum(pod.cpu_milli for pod in own) / 4000)
-            total += node["fans"] * bool(own) + 50 * gpus + gpus**2
+            if own:
+                total += 100 + 70 * math.ceil(sum(pod.cpu_milli for pod in own) / 4000)
+                total += node["fans"] + 50 * gpus + gpus**2
     assert value(result, "energy") == pytest.approx(total * WATT_SECOND)
 
 
@@ -114,12 +115,12 @@ def test_a_signal_counts_until_each_run_ends(model, cluster):
     energy = model('nodes.signal("heat") * (1 + nodes.requested("pods"))')
     result = evaluate([job(0, 100)], nodes, energy, ("default", "MostAllocated"), signals=signals, cluster=cluster)
     until_25, until_100 = 10 + 2 * 15, 10 + 2 * 40 + 3 * 50
-    expected = [3 * until_100 * WATT_SECOND, 3 * until_25 * WATT_SECOND]
+    expected = [2 * until_100 * WATT_SECOND, 2 * until_25 * WATT_SECOND]
     assert result.summary(["energy"])["energy"].tolist() == pytest.approx(expected)
 
 
 def test_empty_nodes_are_switched_off(model, cluster):
-    energy = model(SOCKETS, switch_off_empty=True)
+    energy = model(SOCKETS)
     result = evaluate([job(0, 10), job(50, 10)], [NODE, NODE | {"name": "b"}], energy, cluster=cluster)
     assert value(result, "energy") == pytest.approx(170 * 20 * WATT_SECOND)
 
@@ -127,7 +128,7 @@ def test_empty_nodes_are_switched_off(model, cluster):
 def test_a_crashed_node_draws_nothing(model):
     faults = {"schedule": [{"at": "20s", "for": "30s", "node_crash": {"node": "b"}}]}
     jobs = [job(0, 100, node_selector="kubernetes.io/hostname=a", labels="app=hot")]
-    energy = model('100 + 7 * nodes.pods_matching({"app": "hot"})')
+    energy = model('100 + 7 * nodes.pods_matching({"app": "hot"})', switch_off_empty=False)
     result = evaluate(jobs, [NODE, NODE | {"name": "b"}], energy, cluster={"faults": faults})
     assert value(result, "energy") == pytest.approx((107 * 100 + 100 * 70) * WATT_SECOND)
 
@@ -160,10 +161,12 @@ def test_rewards_searches_and_flags_follow_the_model(model, tmp_path, monkeypatc
         assert rows.loc[rows["metric"] == "energy", "value"].iloc[0] == expected
 
 
-def test_a_packing_problem_has_a_final_power(model):
+@pytest.mark.parametrize(("options", "empty_watts"), [({}, 0), ({"switch_off_empty": False}, 100)])
+def test_a_packing_problem_has_a_final_power(model, options, empty_watts):
     jobs = [{"cpu_cores": 3, "mem_gb": 1}] * 2
-    result = evaluate(jobs, [NODE, NODE | {"name": "b"}], model(SOCKETS + " ** 2"), ("default", "MostAllocated"))
-    assert result.summary(["power_final"])["power_final"].tolist() == [2 * 170, 100 + 380]
+    energy = model(SOCKETS + " ** 2", **options)
+    result = evaluate(jobs, [NODE, NODE | {"name": "b"}], energy, ("default", "MostAllocated"))
+    assert result.summary(["power_final"])["power_final"].tolist() == [2 * 170, empty_watts + 380]
 
 
 def test_power_aware_expects_what_the_model_gives(model, cluster):
@@ -171,7 +174,7 @@ def test_power_aware_expects_what_the_model_gives(model, cluster):
     nodes = [NODE | {"idle_watts": 0, "max_watts": 10}, NODE | {"name": "b", "idle_watts": 0, "max_watts": 99}]
     jobs = [job(0, 100, node_selector="kubernetes.io/hostname=b"), job(1, 10, 3), job(2, 10, 4)]
     watts = f'{SOCKETS} + 9 * (nodes.requested("cpu") > 4000)'
-    result = evaluate(jobs, nodes, model(watts), ["PowerAware"], cluster=cluster)
+    result = evaluate(jobs, nodes, model(watts, switch_off_empty=False), ["PowerAware"], cluster=cluster)
     assert result.table("pods")["node"].tolist() == ["b", "b", "a"]
 
 
@@ -212,12 +215,14 @@ def test_a_faulty_model_is_named(model, watts, message):
 
 def test_a_model_reads_the_speed_1_on_a_node_without_rows(model):
     speeds = pd.DataFrame({"node": "a", "time_s": [100, 200], "speed": [0, 0.5]})
-    energy = model('100 * nodes.signal("speed")')
-    result = evaluate([job(0, 150)], [NODE, NODE | {"name": "b"}], energy, ["FirstFit"], signals=speeds)
+    energy = model('100 * nodes.signal("speed")', switch_off_empty=False)
+    keys = {"signals": speeds, "replay": {"horizon": "300s"}}
+    result = evaluate([job(0, 150)], [NODE, NODE | {"name": "b"}], energy, ["FirstFit"], **keys)
     assert value(result, "energy") == pytest.approx((100 * 100 + 50 * 100 + 100 * 300) * WATT_SECOND)
 
 
 def test_power_aware_follows_a_model_that_reads_whether_a_node_is_in_use(model, cluster):
     nodes = [NODE, NODE | {"name": "b"}]
-    result = evaluate([job(0, 100)] * 4, nodes, model("100 + 200 * nodes.in_use"), ["PowerAware"], cluster=cluster)
+    energy = model("100 + 200 * nodes.in_use", switch_off_empty=False)
+    result = evaluate([job(0, 100)] * 4, nodes, energy, ["PowerAware"], cluster=cluster)
     assert value(result, "energy") == pytest.approx((300 + 100) * 100 * WATT_SECOND)

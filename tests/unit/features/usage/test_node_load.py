@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import numpy as np
 import pytest
 
 from ksched.common.power import EnergyOptions
@@ -15,7 +16,7 @@ from tests.unit.features.usage.traces import Replica, replay, trace_of, values
 from tests.unit.report.fabricated import small_run
 
 HOUR = 3_600_000_000
-CURVED = {"machines": {"*": [100, 260, 300]}}
+CURVED = {"machines": {"*": [100, 260, 300]}, "switch_off_empty": False}
 """A node of four cores draws 100, 180, 260, 280 and 300 W with none to four of them busy."""
 
 
@@ -27,7 +28,8 @@ def run_of(changes, nodes=({},), pods=(), **tables):
         "cpu_milli": [cores * 1000 for _, _, cores in changes],
         "memory_b": [0] * len(changes),
     }
-    return small_run(pods, [node | {"gpu_model": "T4"} for node in nodes], end_us=4 * HOUR, node_load=load, **tables)
+    whole = small_run(pods, [node | {"gpu_model": "T4"} for node in nodes], end_us=4 * HOUR, node_load=load, **tables)
+    return RunTables(replace(whole.run, config={"replay": {"horizon": "4h"}}))
 
 
 def watt_hours(run):
@@ -55,14 +57,14 @@ def test_nodes_count_while_they_exist_and_with_their_size_of_that_time():
     returning = [{"node": "b", "t_remove_us": HOUR}, {"node": "b", "t_add_us": 3 * HOUR}]
     run = run_of([("a", 0, 2), ("b", 3, 4)], [*resized, *returning])
     assert watt_hours(run) == 2 * 260 + 2 * 180 + 100 + 300
-    assert usage_imbalance.function(run)["cpu"] == pytest.approx((25 + 0 + 0 + 37.5) / 4)
+    assert usage_imbalance.function(run)["cpu"] == pytest.approx(np.average([25, 0, 0, 37.5], weights=[2, 2, 2, 6]))
 
 
 def test_a_crashed_node_uses_nothing():
     crash = {"kind": ["node_crash"], "nodes": [["a"]], "t_begin_us": [HOUR], "t_end_us": [2 * HOUR]}
     run = run_of([("a", 0, 2)], [{}, {"node": "b"}], faults=crash)
     assert watt_hours(run) == 3 * 260 + 4 * 100
-    assert usage_imbalance.function(run)["cpu"] == pytest.approx(25 * 3 / 4)
+    assert usage_imbalance.function(run)["cpu"] == pytest.approx(25)  # nothing runs during the crash
 
 
 def test_a_window_has_the_usage_of_its_own_time():
@@ -70,7 +72,7 @@ def test_a_window_has_the_usage_of_its_own_time():
     replicate = {"continuous": True, "measure_from_us": HOUR, "measure_to_us": 4 * HOUR}
     window = RunTables(replace(whole.run, config={"replicate": replicate}))
     assert watt_hours(window) == 180 + 2 * 300 + 3 * 100
-    assert usage_imbalance.function(window)["cpu"] == pytest.approx((12.5 + 2 * 50) / 3)
+    assert usage_imbalance.function(window)["cpu"] == pytest.approx(np.average([12.5, 50, 50], weights=[1, 4, 4]))
 
 
 @pytest.mark.slow
@@ -81,7 +83,8 @@ def test_a_replay_follows_bursts_between_samples_and_caps_an_overload():
     first = (3599 * 180 + 300 + 3600 * 280) / 3.6e6
     second = (2 * 300 + 3598 * 260 + 3600 * 280) / 3.6e6
     assert values(result, "energy", "carbon") == pytest.approx([first + second, 0.1 * first + 0.5 * second])
-    imbalances = [(3599 * 25 + 3601 * 12.5) / 7200, 12.5]
+    core_seconds = [3599 * (1 + 3), 3 * (4 + 3), 3598 * (2 + 3)]
+    imbalances = [np.average([25, 12.5, 12.5], weights=core_seconds), 12.5]
     assert values(result, "usage_imbalance.cpu", "usage_imbalance.memory") == pytest.approx(imbalances)
 
 
