@@ -90,7 +90,7 @@ def is_in_minimum(replay: RunTables, costs: pd.DataFrame) -> pd.Series[bool]:
     minima = {name: group.get("min", 0) for name, group in options.get("groups", {}).items()}
     if (derived := replay.optional("recorded_groups")) is not None:
         minima |= dict(zip(derived["group"].tolist(), derived["min"].tolist(), strict=True))
-    return names.groupby(names).cumcount() < names.map(minima).fillna(0)
+    return names.groupby(names).cumcount() < names.map(minima).astype("float64").fillna(0)
 
 
 def leaving_machines(replay: RunTables) -> pd.Series[str]:
