@@ -322,16 +322,23 @@ def _job_carbon(run: Observed) -> dict[tuple[str, str], float]:
         return {}
     racks = {node.name: node.rack for node in s.nodes}
     idle, full = s.watts_per_core
+    plan = _plan(run)
+    lasting_until = math.inf if plan.is_start_up else plan.end
+    last = plan.horizon or run.end_us
+    steps = range(0, last, SIGNAL_STEP_S * US)
+    times = sorted({time for time in (*run.instants, *steps, plan.end) if time < last} | {last})
     grams = 0.0
-    for pod in filter(accepted, run.tables["pods"]):
-        values = s.carbon_of(racks[pod["node"]])
-        watts = (full - idle) * pod["cpu_milli"] / 1000
-        if not s.has("power_model"):
-            watts = s.job_watts.get(pod["job"].rpartition("/")[2], watts)
-        for step, value in enumerate(values):
-            step_end = (step + 1) * SIGNAL_STEP_S * US if step + 1 < len(values) else math.inf
-            held_us = min(end_of(pod), run.end_us, step_end) - max(pod["t_scheduled_us"], step * SIGNAL_STEP_S * US)
-            grams += value * watts * max(held_us, 0) / US / 3.6e6
+    for time, following in pairwise(times):
+        in_use = _nodes_in_use(run, time, lasting_until)
+        for pod in run.holding(time):
+            if pod["node"] not in in_use:
+                continue
+            values = s.carbon_of(racks[pod["node"]])
+            value = values[min(time // (SIGNAL_STEP_S * US), len(values) - 1)]
+            watts = (full - idle) * pod["cpu_milli"] / 1000
+            if not s.has("power_model"):
+                watts = s.job_watts.get(pod["job"].rpartition("/")[2], watts)
+            grams += value * watts * (following - time) / US / 3.6e6
     return {("job_carbon", ""): grams / 1000}
 
 
@@ -342,29 +349,22 @@ def _placement_metrics(run: Observed) -> dict[tuple[str, str], float | None]:
     if run.scenario.windowed or (replicates and not is_whole_trace):
         return {}
 
-    horizon = round(pd.Timedelta(run.scenario.replay.get("horizon", 0)).total_seconds() * US)
-    stays = _planned_stays(run)
-    spans = [(stay.begin, stay.end) for stay in stays if stay.end is not None]
-    if any(job.after for job in run.scenario.jobs):
-        spans = _workflow_spans(run)
-    planned_end = horizon or math.floor(max([*_arrivals(run), *(end for _, end in spans)]))
-    if not horizon and _is_start_up(stays, planned_end):
+    plan = _plan(run)
+    if plan.is_start_up:
         return {("nodes_in_use_mean", ""): len(_nodes_in_use(run, run.end_us, math.inf))}
 
     first = min(_arrivals(run))
-    last = horizon or run.end_us
-    times = sorted({first, last, *(time for time in (*run.instants, planned_end) if first < time < last)})
-    counts = [len(_nodes_in_use(run, time, planned_end)) for time in times[:-1]]
+    last = plan.horizon or run.end_us
+    times = sorted({first, last, *(time for time in (*run.instants, plan.end) if first < time < last)})
+    counts = [len(_nodes_in_use(run, time, plan.end)) for time in times[:-1]]
     if not counts:
         return {}
-    area = sum(count * (following - time) for count, time, following in zip(counts, times, times[1:], strict=False))
+    area = sum(count * (following - time) for count, (time, following) in zip(counts, pairwise(times), strict=True))
     expected = {("node_hours_in_use", ""): area / US / 3600, ("nodes_in_use_max", ""): max(counts)}
-    if horizon:
-        expected["nodes_in_use_mean", ""] = area / (horizon - first)
+    if plan.horizon:
+        expected["nodes_in_use_mean", ""] = area / (plan.horizon - first)
     elif _has_fixed_capacity(run):
-        if not any(job.after for job in run.scenario.jobs):
-            spans += [(stay.begin, planned_end) for stay in stays if stay.end is None]
-        planned = max(_covered(spans), _least_time(run, stays, planned_end))
+        planned = max(_covered(plan.spans), _least_time(run, plan.stays, plan.end))
         expected["nodes_in_use_mean", ""] = area / planned
     return expected
 
@@ -381,6 +381,28 @@ class Stay(NamedTuple):
     begin: int
     end: int | None
     replica: dict
+
+
+class Plan(NamedTuple):
+    """What would happen if no job waited: some job would run in the ``spans``, and all would be done at the ``end``."""
+
+    horizon: int
+    stays: list[Stay]
+    spans: list[tuple[float, float]]
+    end: int
+    is_start_up: bool
+
+
+def _plan(run: Observed) -> Plan:
+    horizon = round(pd.Timedelta(run.scenario.replay.get("horizon", 0)).total_seconds() * US)
+    stays = _planned_stays(run)
+    spans = [(stay.begin, stay.end) for stay in stays]
+    if any(job.after for job in run.scenario.jobs):
+        spans = _workflow_spans(run)
+    arrivals = [stay.begin for stay in stays] + _arrivals(run)
+    end = horizon or math.floor(max([*arrivals, *(until for _, until in spans if until is not None)]))
+    spans = [(begin, end if until is None else until) for begin, until in spans]
+    return Plan(horizon, stays, spans, end, is_start_up=not horizon and _is_start_up(stays, end))
 
 
 def _planned_stays(run: Observed) -> list[Stay]:

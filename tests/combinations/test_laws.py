@@ -88,17 +88,24 @@ def reported(comparison, run, metric, part=""):
     return comparison.metrics[metric](comparison.tables(run))[part]
 
 
-def shares_at(run, times_us):
+def shares_at(run, times_us, lasting_until_us=np.inf):
     """Return the requested share of each node's CPU at some times, as an array of times by nodes."""
     nodes = run.table("nodes")
     pods = run.table("pods").dropna(subset="t_scheduled_us")
     begins = pods["t_scheduled_us"].to_numpy(float)
-    ends = pods["t_end_us"].to_numpy(float, na_value=np.inf)
+    ends = pods["t_end_us"].to_numpy(float, na_value=lasting_until_us)
     is_held = (begins <= times_us[:, None]) & (ends > times_us[:, None])
     requests = pods["cpu_milli"].to_numpy(float)[:, None] * (
         pods["node"].to_numpy()[:, None] == nodes["node"].to_numpy()
     )
     return is_held @ requests / nodes["cpu_milli"].to_numpy(float)
+
+
+def planned_end_us(run):
+    """Return when all replicas would have ended without waits, if any ends. Other pods count until then."""
+    replicas = run.table("replicas")
+    ends = (replicas["t_submit_us"] + 1e6 * replicas["nominal_s"]).fillna(replicas["t_end_us"]).dropna()
+    return max(ends.max(), replicas["t_submit_us"].max()) if len(ends) else np.inf
 
 
 def instants(runs):
@@ -146,8 +153,9 @@ def test_the_imbalance_is_a_mean_weighted_by_the_running_requests(seed):
 def test_a_policy_that_is_never_worse_is_not_reported_as_worse(seed):
     comparison = study(seed)
     for runs in paired_runs(comparison):
-        times = instants(runs)
-        in_use = {policy: np.count_nonzero(shares_at(run, times), axis=1) for policy, run in runs.items()}
+        end_us = planned_end_us(runs[comparison.baseline])
+        times = np.append(instants(runs), end_us)
+        in_use = {policy: np.count_nonzero(shares_at(run, times, end_us), axis=1) for policy, run in runs.items()}
         ends = {policy: run.table("jobs").set_index("job")["t_end_us"].astype(float) for policy, run in runs.items()}
         for one, other in ((one, other) for one in runs for other in runs):
             if (in_use[one] <= in_use[other]).all():
@@ -272,8 +280,8 @@ def test_a_policy_that_idles_nodes_does_not_win_the_automatic_metric(seed):
     policy = FirstNodes(1 + seed % 2)
     comparison = ksched.evaluate(policy, jobs, nodes=nodes_of(8), jobs=1, progress=False).comparison
     (workload,) = comparison.workloads
-    assert comparison.question.metric == "nodes_in_use_mean"
-    row = comparison.frame.query("metric == 'nodes_in_use_mean'").iloc[0]
+    assert comparison.question.metric == "node_hours_in_use"
+    row = comparison.frame.query("metric == 'node_hours_in_use'").iloc[0]
     has_queue = comparison.mean("FirstNodes", workload, "job_wait_mean") > 0
     assert row["diff"] < 0 or not has_queue
     slowdowns = [comparison.mean(name, workload, "slowdown_mean") for name in ("FirstNodes", comparison.baseline)]

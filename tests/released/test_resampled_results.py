@@ -14,7 +14,7 @@ from ksched.report.analysis.reasons import Reason
 from ksched.traces.edit import TraceEdits, edit_trace
 from tests.released.archives import unpacked
 from tests.released.test_inspection import command
-from tests.released.test_stored_files import OF_STATE, as_named_now
+from tests.released.test_stored_files import OF_STATE, OF_TOTALS, as_named_now
 
 RESAMPLED = "0.5.0/resampled"
 BOOTSTRAPPED = "0.6.0/resampled"
@@ -53,12 +53,12 @@ TRACE_HASHES = {
 pytestmark = pytest.mark.slow
 
 
-def assert_same_values(both):
-    """The measures of the cluster's state now cover a period that follows from the input. All others are the same."""
+def assert_same_values(both, corrected=OF_TOTALS):
+    """The measures of the cluster's state and the ``corrected`` ones now cover another time. The rest are the same."""
     # A corrected result: a pool of which a run bought nothing had no value there, and so no weight in the mean.
     is_pool = both["metric"].str.endswith("_by_pool") & both["value_now"].eq(0)
     both = both.assign(value_then=both["value_then"].mask(is_pool, both["value_then"].fillna(0)))
-    is_average = both["metric"].isin(OF_STATE)
+    is_average = both["metric"].isin([*OF_STATE, *corrected])
     assert both["value_now"][~is_average].tolist() == pytest.approx(
         both["value_then"][~is_average].tolist(), nan_ok=True
     )
@@ -80,14 +80,14 @@ def run_of(folder, policy, draw):
     return find_run(folder / "results", axes={"policy": policy, "seed": str(draw)})
 
 
-def assert_same_figures(folder, results):
+def assert_same_figures(folder, results, corrected=OF_TOTALS):
     keys = ["run_id", "seed", "metric", "part"]
     then = as_named_now(pd.read_csv(folder / "per_run.csv", dtype=dict.fromkeys(keys, "str")))
     now = pd.read_csv(next((results / "report").rglob("per_run.csv")), dtype=dict.fromkeys(keys, "str"))
     both = then.merge(now, on=keys, how="left", suffixes=("_then", "_now"))
     if folder.name == "traffic":  # a corrected result: its time averages covered only the start-up of its services
         both = both[~both["metric"].str.contains("_in_use|packing_density|^services_")]
-    assert_same_values(both)
+    assert_same_values(both, corrected)
 
 
 def last_placement(run):
@@ -123,7 +123,9 @@ def test_the_report_has_every_run_with_the_figures_it_had_and_no_verdict(folder,
 def test_the_report_of_later_replicates_has_the_figures_it_had(folder, tmp_path):
     results = shutil.copytree(folder / "results", tmp_path / "results")
     command("report", results, "--no-figures")
-    assert_same_figures(folder, results)
+    # The totals of these samples are unchanged, except that a bill now ends with its history.
+    bill = ("cost", "cost_per_finished_pod", "node_hours")
+    assert_same_figures(folder, results, corrected=bill if folder.name == "node_pools" else ())
 
 
 @samples(RESAMPLED)
@@ -384,11 +386,11 @@ def test_stored_gangs_wait_as_their_job_policy_decided(folder):
 
 @samples(POWER_MODEL)
 def test_stored_watts_give_the_energy_without_their_model(folder, tmp_path):
-    """For an hour, both nodes draw 300 W, or one of them only 100 W."""
+    """For an hour, both nodes draw 300 W, or only one of them."""
     results = shutil.copytree(folder / "results", tmp_path / "results")
     per_run = ksched.compare(ksched.open_results(results, run_code=False)).per_run
     energy = per_run.query("metric == 'energy'").set_index("policy")["value"]
-    assert energy.to_dict() == pytest.approx({"default": 0.6, "power-aware": 0.4})
+    assert energy.to_dict() == pytest.approx({"default": 0.6, "power-aware": 0.3})
 
 
 @samples(SPEED_SIGNAL)

@@ -19,12 +19,17 @@ OF_STATE = (
     *("usage_imbalance", "overloaded_time", "nodes_mean"),
 )
 ENERGY_TOTALS = ("energy", "energy_price", "carbon")
+OF_TOTALS = (
+    *("nodes_in_use_mean", "nodes_in_use_by_pool", "capacity_in_use", "cost_in_use", "packing_density"),
+    *(*ENERGY_TOTALS, "power_final"),
+)
 CORRECTED = {
     "follow a job across its attempts": r"(pending|completion|job_completion|waiting_by_\w+)_(mean|p\d+|censored)",
     "an eviction is not a completion": r"finished_pods|makespan",
     "exact integrals instead of samples": r"(allocation|imbalance)_(mean|max)",
     "relative to the nominal run time": r"slowdown_\w+|finish_time_fairness_\w+",
-    "covers a period that follows from the input": "|".join(OF_STATE),
+    "covers the whole run, or a time that follows from the input": "|".join(OF_STATE),
+    "covers all of the work, and no empty node": "|".join(OF_TOTALS),
     "counts every lost attempt": r"wasted_work",
 }
 """Metrics that releases computed wrongly, by correction. They keep their keys; all others keep their values too."""
@@ -119,3 +124,17 @@ def test_stored_results_get_the_nodes_in_use(version: Path) -> None:
         most = max(pods["node"][(starts <= time) & (time < ends)].nunique() for time in starts)
         assert values[run.run_id, "nodes_in_use_max"].max() == most  # a run may have several windows
         assert 0 < values[run.run_id, "nodes_in_use_mean"].max() <= most
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("version", ["0.5.0", "0.18.0"], indirect=True)
+def test_stored_results_get_the_node_hours_of_all_their_work(version: Path) -> None:
+    results = ksched.open_results(version / "results")
+    values = ksched.compare(results).per_run.query("metric == 'node_hours_in_use'").set_index("run_id")["value"]
+    for run in results.finished:
+        pods = ksched.report.RunTables(run).pods.dropna(subset="t_scheduled_us")
+        starts = pods["t_scheduled_us"].astype(float)
+        ends = pods["t_end_us"].astype(float)
+        times = np.unique([*starts, *ends])
+        in_use = [pods["node"][(starts <= time) & (time < ends)].nunique() for time in times[:-1]]
+        assert values[run.run_id] == pytest.approx(np.diff(times) @ in_use / 3.6e9)

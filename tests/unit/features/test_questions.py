@@ -45,10 +45,10 @@ def test_a_saving_is_stated_with_a_loss_in_a_features_main_metric(packed, featur
     metric = all_metrics()[MAIN_METRICS[feature]]
     part = "rack" if feature == "topology" else ""
     planted = replace(metric, function=lambda run: {part: 9 if run.run.axes["policy"] == "packed" else 1})
-    (finding,) = ksched.compare(packed, metrics=[planted]).answer.findings
-    assert finding.result.value < finding.result.other_value
-    named = [cost.metric.name for cost in finding.named_costs]
-    assert metric.name in named or metric.name == finding.result.breach.metric
+    (matchup,) = ksched.compare(packed, metrics=[planted]).answer.matchups
+    assert matchup.result.value < matchup.result.other_value
+    named = [regression.metric.name for regression in matchup.regressions]
+    assert metric.name in named or metric.name == matchup.result.breach.metric
 
 
 @pytest.mark.parametrize(
@@ -84,15 +84,15 @@ class Calm:
         return not len(proposal.pods)
 
 
-def test_the_whole_bill_is_given_if_it_contradicts_the_hourly_cost():
+def test_the_whole_bill_decides_about_the_cost():
     hour = 3600
     ticks = [Replica(f"t{number}", cpu=0.1, submit=number * hour, run=60) for number in range(1, 11)]
     trace = trace_of(Replica("long", cpu=3, run=10 * hour), Replica("short", cpu=3, run=8 * hour), *ticks)
     groups = {f"m{cpu}": {"resources": {"cpu": cpu, "memory": "8Gi"}, "price": cpu, "max": 2} for cpu in (4, 8)}
     keys = {"autoscaling": {"groups": groups, "scaler": "karpenter"}, "defaults": "fixed"}
     answer = ksched.compare(ksched.evaluate({"default": {}, "calm": Calm()}, trace, **keys, **QUIET).results).answer
-    bill = answer.findings[0].whole_bill
-    assert answer.findings[0].result.is_worse
+    bill = answer.findings[0].result
+    assert not bill.is_worse
     assert (bill.value, bill.other_value) == pytest.approx((10 * 8, 8 * 8 + 10 * 4), rel=0.02)
 
 

@@ -25,11 +25,11 @@ SETTING = {"cluster": {"usage": USAGE}, "replay": {"estimates": "run-time"}, "de
 SETTING["risk_limits"] = dict.fromkeys(["slowdown_mean", "unserved_cpu", "memory_evictions", "oom_kills"])
 
 
-def workload(seed):
+def workload(seed, nodes=NODES):
     rng = np.random.default_rng(seed)
     jobs = pd.DataFrame({"submit": np.sort(rng.integers(0, 400, 24)), "run": rng.integers(30, 300, 24)})
     jobs = jobs.assign(cpu=rng.integers(1, 5, 24), mem_gb=rng.integers(1, 4, 24), weight=rng.integers(1, 9, 24))
-    return ksched.traces.from_jobs(jobs, NODES)
+    return ksched.traces.from_jobs(jobs, nodes)
 
 
 def play(env, preference):
@@ -127,10 +127,10 @@ def test_unused_slots_and_the_state_at_a_horizon_have_the_extra_arrays():
 @pytest.mark.parametrize(
     ("reward", "expected"),
     [
-        # Shares of (1/2, 0) for 100 s, then (1/2, 1/4) for 100 s and (1/2, 0) for 200 s.
-        ("step:imbalance_mean.cpu", [-25 * 100 / 400, -(12.5 * 100 + 25 * 200) / 400]),
-        # The first pod uses 1 core and from second 50 on 2, and the second one 1.
-        ("step:usage_imbalance.cpu", [-(12.5 * 50 + 25 * 50) / 400, -(12.5 * 100 + 25 * 200) / 400]),
+        # Shares of (1/2, 0) for 100 s, then (1/2, 1/4) for 100 s and (1/2, 0) for 200 s: 200, 300 and 400 core-seconds.
+        ("step:imbalance_mean.cpu", [-25 * 200 / 900, -(12.5 * 300 + 25 * 400) / 900]),
+        # The first pod uses 1 core and from second 50 on 2, and the second one 1: 50, 100, 300 and 400 core-seconds.
+        ("step:usage_imbalance.cpu", [-(12.5 * 50 + 25 * 100) / 850, -(12.5 * 300 + 25 * 400) / 850]),
     ],
 )
 def test_a_step_pays_for_the_imbalance_of_its_own_time(reward, expected):
@@ -166,7 +166,11 @@ def test_the_steps_leave_nothing_to_settle_at_the_end(metric, action, monkeypatc
     settled = []
     at_end = ksched.gym.rewards.Stepwise.at_end
     monkeypatch.setattr(ksched.gym.rewards.Stepwise, "at_end", lambda *both: settled.append(at_end(*both)) or 0)
-    env = ksched.gym.make(workload(3), action=action, reward=f"step:{metric}", **SETTING)
+    # Steps are weighted by the reference's total load. With equal speeds and steady usage, that is the agent's too.
+    trace = workload(3, NODES.drop(columns="speed"))
+    steady = {"share": 0.6}
+    setting = SETTING | {"cluster": {"usage": {"cpu": steady, "memory": steady}}}
+    env = ksched.gym.make(trace, action=action, reward=f"step:{metric}", **setting)
     rewards, _ = play(env, lambda state: 0)
     assert sum(rewards) < -1
     assert settled == pytest.approx([0], abs=1e-3)

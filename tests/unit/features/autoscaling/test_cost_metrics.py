@@ -9,16 +9,15 @@ import pytest
 
 from ksched.features.autoscaling.report import METRICS
 from ksched.report import all_metrics
-from ksched.report.data.column_arrays import ColumnArrays
 from tests.unit.report.fabricated import small_run
 
 HOUR = 3_600_000_000
 
 
 def values(costs, finished):
-    tables = small_run([{"t_finished_us": t} for t in finished], end_us=4 * HOUR)
     columns = ["node", "group", "price_per_hour", "t_from_us", "t_to_us"]
-    tables._optional = {"node_costs": None if costs is None else ColumnArrays(pd.DataFrame(costs, columns=columns))}
+    node_costs = None if costs is None else pd.DataFrame(costs, columns=columns)
+    tables = small_run([{"t_finished_us": t} for t in finished], end_us=4 * HOUR, node_costs=node_costs)
     return {metric.name: all_metrics()[metric.name](tables).get("") for metric in METRICS}
 
 

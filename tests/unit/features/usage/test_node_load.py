@@ -29,7 +29,7 @@ def run_of(changes, nodes=({},), pods=(), **tables):
         "memory_b": [0] * len(changes),
     }
     whole = small_run(pods, [node | {"gpu_model": "T4"} for node in nodes], end_us=4 * HOUR, node_load=load, **tables)
-    return RunTables(replace(whole.run, config={"replay": {"horizon": "4h"}}))
+    return RunTables(replace(whole.run, config={"replay": {"horizon": 4 * HOUR * 1000}}))
 
 
 def watt_hours(run):
@@ -69,8 +69,8 @@ def test_a_crashed_node_uses_nothing():
 
 def test_a_window_has_the_usage_of_its_own_time():
     whole = run_of([("a", 0, 1), ("a", 2, 4)], [{}, {"node": "b"}])
-    replicate = {"continuous": True, "measure_from_us": HOUR, "measure_to_us": 4 * HOUR}
-    window = RunTables(replace(whole.run, config={"replicate": replicate}))
+    replicate = {"kind": "window", "continuous": True, "measure_from_us": HOUR, "measure_to_us": 4 * HOUR}
+    window = RunTables(replace(whole.run, config={**whole.run.config, "replicate": replicate}))
     assert watt_hours(window) == 180 + 2 * 300 + 3 * 100
     assert usage_imbalance.function(window)["cpu"] == pytest.approx(np.average([12.5, 50, 50], weights=[1, 4, 4]))
 
