@@ -15,7 +15,7 @@ MAIN_METRICS = {
     "faults": "lost_pods",
     "outages": "service_outage",
     "traffic": "lost_requests",
-    "autoscaling": "cost_provisioned",
+    "autoscaling": "total_cost_provisioned",
     "run_time": "interference_mean",
     "usage": "unserved_cpu",
     "right_sizing": "evicted_pods",

@@ -74,7 +74,8 @@ def test_with_faults_outages_are_the_question_and_seeds_draw_the_failures():
     results = ksched.evaluate("FirstFit", services(end=240), faults=faults, defaults="auto", **QUIET).results
     comparison = ksched.compare(results)
     finding = comparison.answer.findings[0]
-    assert (finding.result.metric.name, finding.rival.other) == ("service_outage", "PodTopologySpread")
+    rival = comparison.answer.matchups[-1].result.other
+    assert (finding.result.metric.name, rival) == ("service_outage", "PodTopologySpread")
     assert finding.result.value > finding.result.other_value == 0
     (timeline,) = figures(comparison, comparison.workloads[0])
     assert set(re.findall(r"node_crash[^']*", str(timeline.spec))) == {"node_crash 30 % of nodes"}

@@ -61,13 +61,13 @@ def test_an_interrupted_comparison_is_reported_and_resumed_and_then_simulates_no
     monkeypatch.setattr("ksched.experiments.study.defaults.replicates.fewest_replicates", lambda *_: 2)
     text = compare(130)
     assert re.search(r"first replay, .*the other 4 replays .*--draws 0 and --rival none .*dask://", text)
-    assert "one replicate" in text.lower()
+    assert "which was not tested" in text
     assert (output / "report" / "index.html").is_file()
     assert not list(output.glob("report/requests/KRR/patches/*.yaml"))
 
     text = compare(0)
     assert re.search(r"5 runs done .* 3 kept", text)
-    assert "one replicate" not in text.lower()
+    assert "which was not tested" not in text
     assert re.search(r"\b0 runs done .* 8 kept", compare(0))
     assert [path.parent.name for path in output.glob("report/requests/KRR/patches/**/*.yaml")] == ["patches"]
     planned = planned_ids(json.loads((output / "plan.json").read_text()))

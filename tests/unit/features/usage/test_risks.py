@@ -95,7 +95,10 @@ def test_samples_cost_no_events(monkeypatch):
 def test_the_risks_of_packing_are_costs_of_its_answer():
     trace = trace_of(*(Replica(name, {0: (3, 5)}, submit=60 * n) for n, name in enumerate("abc")), nodes=3)
     result = ksched.evaluate(["default", "MostAllocated"], trace, **AUTO)
-    costs = {cost.metric.name for cost in result.answer.findings[0].costs}
+    (matchup,) = result.answer.matchups
+    costs = {regression.metric.name for regression in matchup.regressions}
+    if matchup.result.breach:
+        costs.add(matchup.result.breach.metric)
     assert costs >= {"unserved_cpu", "memory_evictions"}
     assert "datum.evictions" in str(result.plot("memory_by_node").spec)
 
