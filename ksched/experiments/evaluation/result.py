@@ -165,9 +165,12 @@ class Evaluation:
         if chosen_metrics(self._results):
             named = named._replace(names=())
         question = question_of(self._results, named)
-        names = [*SUMMARY, *(text.partition(".")[0] for text in (*question.metrics, *question.further))]
+        asked = [text.partition(".")[0] for text in (*question.metrics, *question.further)]
+        names = [*SUMMARY, *asked]
+        is_timed = any(run.pending_time_meaningful for run in self._results.finished)
+        if is_timed:  # a mean of nodes gives way to its total in the headline
+            names += [metric.total for name, metric in named.known.items() if name in asked and metric.total]
         if not named.names:
-            is_timed = any(run.pending_time_meaningful for run in self._results.finished)
             names += _USUAL_WITH_TIMES if is_timed else _USUAL_WITHOUT_TIMES
             names += [*_USUAL, *PREFERENCES, *TIE_BREAKERS]
         return names + sorted(metric.name for metric in own_metrics(named.known))
