@@ -20,7 +20,8 @@ OF_STATE = (
 )
 ENERGY_TOTALS = ("energy", "energy_price", "carbon")
 OF_TOTALS = (
-    *("nodes_in_use_mean", "nodes_in_use_by_pool", "capacity_in_use", "cost_in_use", "packing_density"),
+    *("nodes_in_use_mean", "nodes_in_use_max", "nodes_in_use_by_pool"),
+    *("capacity_in_use", "cost_in_use", "packing_density"),
     *(*ENERGY_TOTALS, "power_final"),
 )
 CORRECTED = {

@@ -52,7 +52,7 @@ def test_a_saving_is_stated_with_a_loss_in_a_features_main_metric(packed, featur
 
 
 @pytest.mark.parametrize(
-    ("cluster", "metric"), [({"preset": "realistic"}, "nodes_in_use_mean"), ({"images": {}}, "startup_mean")]
+    ("cluster", "metric"), [({"preset": "realistic"}, "node_hours_in_use"), ({"images": {}}, "startup_mean")]
 )
 def test_latency_is_no_queueing_but_images_ask_about_start_up(cluster, metric):
     results = ksched.evaluate("FirstFit", jobs(), cluster=cluster, defaults="auto", rivals=[], **QUIET).results
@@ -69,7 +69,7 @@ def test_a_policy_has_its_own_decision_time(defaults):
 
 
 @pytest.mark.parametrize(
-    ("used", "metric"), [((1, 1), "nodes_in_use_mean"), ((3, 1), "unserved_cpu"), ((1, 5), "memory_evictions")]
+    ("used", "metric"), [((1, 1), "node_hours_in_use"), ((3, 1), "unserved_cpu"), ((1, 5), "memory_evictions")]
 )
 def test_an_overloaded_baseline_asks_about_its_overload(used, metric):
     replicas = [Replica(f"s{number}", {number: (1, 1), 100: used}, submit=number) for number in range(4)]
