@@ -117,6 +117,8 @@ def test_a_pair_runs_on_the_nodes_or_is_refused(cli, workload, option):  # noqa:
     words = ["--nodes", "nodes.csv", *OPTIONS[option], "--policy=MostAllocated", "--baseline=default", "--rival=none"]
     if option != "draws":
         words.append("--draws=0")
+    if option in WITH_CARBON and workload not in SNAPSHOTS:
+        words += ["--energy", "switch_off_empty=false"]
     done = cli("compare", workload(), *words, "-j", "1", "--no-figures", "-o", "out")
     if refusal := REFUSALS.get((workload, option)):
         assert done.code == 2 and refusal in done.err
