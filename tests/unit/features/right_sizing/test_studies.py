@@ -56,18 +56,22 @@ def test_an_interrupted_comparison_is_reported_and_resumed_and_then_simulates_no
         assert result.exit_code == exit_code, result.output
         return " ".join(result.output.split())
 
+    def replicates_in_report():
+        return pd.read_csv(output / "report/tables/comparison.csv")["n"].max()
+
     monkeypatch.setattr(SweepResult, "add", add_or_interrupt)
     monkeypatch.setattr("ksched.experiments.study.conduct._LONG_WAIT_S", 0)
     monkeypatch.setattr("ksched.experiments.study.defaults.replicates.fewest_replicates", lambda *_: 2)
     text = compare(130)
     assert re.search(r"first replay, .*the other 4 replays .*--draws 0 and --rival none .*dask://", text)
     assert "which was not tested" in text
+    assert replicates_in_report() == 1
     assert (output / "report" / "index.html").is_file()
     assert not list(output.glob("report/requests/KRR/patches/*.yaml"))
 
     text = compare(0)
     assert re.search(r"5 runs done .* 3 kept", text)
-    assert "which was not tested" not in text
+    assert replicates_in_report() == 2
     assert re.search(r"\b0 runs done .* 8 kept", compare(0))
     assert [path.parent.name for path in output.glob("report/requests/KRR/patches/**/*.yaml")] == ["patches"]
     planned = planned_ids(json.loads((output / "plan.json").read_text()))
