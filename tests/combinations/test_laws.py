@@ -103,7 +103,7 @@ def shares_at(run, times_us, lasting_until_us=np.inf):
 
 def planned_end_us(run):
     """Return when all replicas would have ended without waits, if any ends. Other pods count until then."""
-    replicas = run.table("replicas")
+    replicas = run.table("replicas")[["t_submit_us", "nominal_s", "t_end_us"]].astype(float)
     ends = (replicas["t_submit_us"] + 1e6 * replicas["nominal_s"]).fillna(replicas["t_end_us"]).dropna()
     return max(ends.max(), replicas["t_submit_us"].max()) if len(ends) else np.inf
 
