@@ -80,7 +80,8 @@ def test_a_negligible_job_changes_no_verdict(seed, replicates):
 
     for metric in (*TOTALS, "nodes_in_use_mean"):
         assert change(stray, metric) == pytest.approx(change(plain, metric), abs=0.5)
-    assert change(stray, "imbalance_mean", "cpu") == pytest.approx(change(plain, "imbalance_mean", "cpu"), rel=0.02)
+    for state in ("imbalance_mean", "stranded_mean"):
+        assert row(stray, state, "cpu")["value"] == pytest.approx(row(plain, state, "cpu")["value"], rel=0.02)
     for comparison in (plain, stray):
         assert (
             row(comparison, "node_hours_in_use")["verdict"]
@@ -162,6 +163,26 @@ def test_idle_power_and_a_groups_minimum_count_for_the_planned_or_the_stated_tim
     scaled = compared("FirstFit", ["FirstFit", Pause], jobs, **keys)
     for metric, hourly in (("cost", 6), ("total_cost_provisioned", 6), ("node_hours_provisioned", 3)):
         assert (row(scaled, metric)["value"], row(scaled, metric)["baseline"]) == pytest.approx([hourly * hours] * 2)
+
+
+@pytest.mark.parametrize("scaler", [None, "cluster-autoscaler"])
+def test_a_machine_of_a_minimum_counts_only_until_it_crashes(scaler):
+    jobs = pd.DataFrame({"submit": [0, 10 * HOUR], "run": HOUR, "cpu": 1})
+    group = {"resources": {"cpu": 8, "memory": "8Gi"}, "min": 2, "max": 2, "price": 1}
+    keys = {"faults": {"schedule": [{"at": "3h", "node_crash": {"node": "pool-1"}}]}}
+    comparison = compared(
+        "FirstFit", "WorstFit", jobs, autoscaling={"groups": {"pool": group}, "scaler": scaler}, **keys
+    )
+    assert row(comparison, "cost")["baseline"] == pytest.approx(2 + 1, abs=0.01)
+
+
+def test_a_group_that_buys_nothing_costs_nothing():
+    group = {"resources": {"cpu": 8, "memory": "8Gi"}, "max": 2, "price": 1}
+    autoscaling = {"groups": {"pool": group}, "scaler": "cluster-autoscaler", "trace_nodes": True}
+    comparison = compared(
+        "FirstFit", "WorstFit", draw_jobs(0), autoscaling=autoscaling, energy={"switch_off_empty": False}
+    )
+    assert row(comparison, "cost")["value"] == 0 and not comparison.failed_metrics
 
 
 def test_a_queue_is_planned_for_its_work_and_shown_as_node_hours():

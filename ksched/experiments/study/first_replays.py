@@ -30,7 +30,7 @@ from ksched.report.analysis.periods import period_waits
 from ksched.report.analysis.primary import keys_of
 from ksched.report.analysis.risks import overload_of, risks_of
 from ksched.report.answer.service_sentences import harm_text, no_loss
-from ksched.report.data.measured_time import MOSTLY_LATE, timeline_of
+from ksched.report.data.measured_time import MOSTLY_LATE, measured_time, timeline_of
 from ksched.report.data.queueing import (
     backlog_share,
     crowded_out_share,
@@ -42,7 +42,7 @@ from ksched.report.data.results import Results, Run, RunTables
 from ksched.report.data.windows import PERIOD, whole_replay
 from ksched.report.metrics.fairness import deadline_misses
 from ksched.report.metrics.interruptions import moved_pods
-from ksched.report.metrics.registry import JobMeans, Metric, part_of
+from ksched.report.metrics.registry import JobMeans, Metric, all_metrics, part_of
 from ksched.report.page.numbers import shared_scale
 
 Runner = Callable[[Plan], Results]
@@ -285,7 +285,9 @@ def whole_tables(run: Run) -> RunTables:
 
 
 def describe_values(replays: list[RunTables], metric: Metric, part: str) -> str:
-    """Name a metric and each policy's value; "" if none has one."""
+    """Name a metric and each policy's value; "" if none has one. A mean of nodes gives way to its total."""
+    if metric.total and any(measured_time(replay).is_open for replay in replays):
+        metric = all_metrics()[metric.total]
     values = mean_by_policy(replays, metric, part)
     if all(map(math.isnan, values.values())):
         return ""

@@ -80,6 +80,8 @@ def _unshared_options(runs: Iterable[RunTables], options: EnergyOptions) -> tupl
             for plugin in profile.get("pluginConfig") or ():
                 if plugin["name"] == "PowerAware" and plugin["args"].get("energy") is not None:
                     own = EnergyOptions.model_validate(plugin["args"]["energy"])
-                    given = [name for name in POWER_OPTIONS if name in options.model_fields_set]
+                    given = [
+                        name for name in POWER_OPTIONS if getattr(options, name) or name in options.model_fields_set
+                    ]
                     unshared |= {name for name in given if getattr(own, name) != getattr(options, name)}
     return tuple(sorted(unshared))

@@ -435,9 +435,10 @@ def _counts(result: Difference, noun: str) -> Iterator[str]:
     total = sum(result.counts)
     if result.is_resampled or result.overall or total < 2 or result.obstacle in (*NO_INTERVAL, Reason.NO_REPLICATION):
         return
-    position, number = ("behind", losses) if result.is_worse else ("ahead of", wins)
+    is_behind = result.is_worse if wins and losses else bool(losses)
+    position, number = ("behind", losses) if is_behind else ("ahead of", wins)
     if result.metric.better == "none":
-        position = "higher than"
+        position, number = ("higher than", wins)
     equal = f", and equal in {ties}" if ties else ""
     yield f"{result.policy} is {position} {result.other} in {_share(number, total, noun)}{equal}."
 
@@ -678,7 +679,7 @@ def assumed(answer: Answer) -> Iterator[Sentence]:
     has_patches = any(finding.patches and finding.patches.offered for finding in answer.findings)
     if assumptions.unscaled_s and not has_patches:  # their replay may have removed nodes
         span = scale("s", assumptions.unscaled_s).value(assumptions.unscaled_s)
-        yield f"The autoscaler removed no node in the {span} that the result covers; it does so only after a delay."
+        yield f"The autoscaler removed no node in the {span} that were replayed; it does so only after a delay."
     if assumptions.late_share:
         yield f"{assumptions.late_share:.0%} of the work lies after the last arrival; `horizon` sets an earlier end."
     if assumptions.traffic_units:

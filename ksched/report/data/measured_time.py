@@ -45,7 +45,7 @@ class Timeline(NamedTuple):
     Attributes:
         first_us: The first arrival of a pod.
         last_us: The last one, or the end of a history.
-        end_us: When all pods would have ended without waits, or the stated end.
+        end_us: When all pods but strays would have ended without waits, or the stated end.
         planned: The begin and end of each span of the planned time, in two columns.
         late_share: The share of the work that would be done after the last arrival, if no job waited.
         is_batch: Whether most pods would run mainly after the last arrival.
@@ -231,7 +231,7 @@ def _read_timeline(replay: RunTables) -> Timeline:
     ends_us = np.where(np.isnan(ends_us), replicas.floats("t_end_us")[can_run], ends_us)
     is_lasting = np.isnan(ends_us)
     spans_us = _earliest_spans_us(replay, begins_us, ends_us)
-    end_us = int(horizon_us(run) or np.fmax.reduce(spans_us[1], initial=last_us))
+    end_us = int(horizon_us(run) or _last_end_us(*spans_us, last_us))
 
     # What never ends is planned to last as long as the rest of the input.
     ends_us[is_lasting] = end_us
@@ -257,6 +257,14 @@ def _earliest_spans_us(replay: RunTables, begins_us: Floats, ends_us: Floats) ->
         return np.array([begins_us, ends_us])
     spans_us = np.array(holder.earliest_spans_us(replay))
     return spans_us if spans_us.size else np.array([begins_us, ends_us])
+
+
+def _last_end_us(begins_us: Floats, ends_us: Floats, last_us: int) -> float:
+    """Return when the work would end, which is not before its last arrival. A stray job does not prolong it."""
+    if not len(begins_us):
+        return last_us
+    _, arrival_us = span_of_work(begins_us, ends_us - begins_us)
+    return float(np.fmax.reduce(ends_us[begins_us <= arrival_us], initial=arrival_us))
 
 
 def _is_start_up(begins_us: Floats, ends_us: Floats, is_lasting: Bools) -> bool:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import heapq
 import math
+from collections import Counter
 
 import numpy as np
 import pandas as pd
 
-from ksched.common.accounting.arrays import Ints
+from ksched.common.accounting.arrays import Floats, Ints
 from ksched.question import autoscaling_of
 from ksched.report.data.column_arrays import Arrays, ColumnArrays, columns_of
 from ksched.report.data.given_cluster import is_bought
@@ -24,7 +26,7 @@ _PROPERTIES = ["pool", *_COLUMNS.values(), "price"]
 Periods = Arrays | pd.DataFrame
 """Periods of nodes: the columns ``begin`` and ``end``, and the properties of the node.
 
-Those of provisioned nodes also have ``kept_until``: no policy can remove such a node before that time.
+Those of provisioned nodes also have ``kept_from``: from then until its end, no policy could remove such a node.
 """
 
 
@@ -78,19 +80,31 @@ def _fixed_nodes(replay: RunTables) -> pd.DataFrame:
     """List the periods of the nodes that belong to no node group."""
     nodes = described_nodes(replay)[~is_bought(replay)]
     ends = nodes["t_remove_us"].fillna(replay.run.t_end_us + 1)
-    return nodes[_PROPERTIES].assign(begin=nodes["t_add_us"].fillna(0), end=ends, kept_until=ends)
+    begins = nodes["t_add_us"].fillna(0)
+    return nodes[_PROPERTIES].assign(begin=begins, end=ends, kept_from=begins)
 
 
-def is_in_minimum(replay: RunTables, costs: pd.DataFrame) -> pd.Series[bool]:
-    """Mark as many of each group's first machines as its minimum; without an autoscaler, all that never leave."""
+def _minimums(replay: RunTables, costs: pd.DataFrame) -> dict[str, int]:
+    """Map each group to the number of machines that no policy can remove: without an autoscaler, its first ones."""
     options = autoscaling_of(replay.run.config)
-    names = costs["group"].astype(str)
     if not (options.get("scaler") or options.get("recorded")):
-        return (costs["t_from_us"] == 0) & (costs["t_to_us"] >= replay.run.t_end_us)
-    minima = {name: group.get("min", 0) for name, group in options.get("groups", {}).items()}
+        return Counter(costs["group"][costs["t_from_us"] == 0])
+    minimums = {name: group.get("min", 0) for name, group in options.get("groups", {}).items()}
     if (derived := replay.optional("recorded_groups")) is not None:
-        minima |= dict(zip(derived["group"].tolist(), derived["min"].tolist(), strict=True))
-    return names.groupby(names).cumcount() < names.map(minima).astype("float64").fillna(0)
+        minimums |= dict(zip(derived["group"].tolist(), derived["min"].tolist(), strict=True))
+    return minimums
+
+
+def kept_from_us(replay: RunTables, costs: pd.DataFrame) -> Floats:
+    """Return from when each machine is one of the oldest of its group, as many as the minimum; infinite if never."""
+    vacancies = {group: [0] * minimum for group, minimum in _minimums(replay, costs).items()}
+    kept_us = np.full(len(costs), np.inf)
+    machines = costs[["group", "t_from_us", "t_to_us"]].reset_index(drop=True).sort_values("t_from_us", kind="stable")
+    for row, group, begin_us, end_us in machines.itertuples():
+        vacant_us = vacancies.get(group)
+        if vacant_us and vacant_us[0] < end_us:
+            kept_us[row] = max(begin_us, heapq.heapreplace(vacant_us, end_us))
+    return kept_us
 
 
 def leaving_machines(replay: RunTables) -> pd.Series[str]:
@@ -104,7 +118,9 @@ def leaving_machines(replay: RunTables) -> pd.Series[str]:
     busy = busy_intervals(replay)
     is_busy = final["node"].isin(replay.nodes["node"].take(busy["row"][busy["end"] > replay.run.t_end_us]))
     idle_last = pd.concat([final[is_busy], final[~is_busy]])
-    stays = is_in_minimum(replay, idle_last) | is_busy
+    groups = idle_last["group"].astype(str)
+    minimums = groups.map(_minimums(replay, costs)).astype("float64").fillna(0)
+    stays = (groups.groupby(groups).cumcount() < minimums) | is_busy
     return final["node"][~stays]
 
 
@@ -125,8 +141,7 @@ def provisioned(replay: RunTables) -> pd.DataFrame | None:
     stays = (costs["t_to_us"] >= replay.run.t_end_us) & ~costs["node"].isin(leaving_machines(replay))
     ends = costs["t_to_us"].mask(stays, last_us)
     times = {"begin": costs["t_from_us"].to_numpy(), "end": ends.to_numpy()}
-    # The first machines of a minimum stand for their replacements too.
-    times["kept_until"] = np.where(is_in_minimum(replay, costs), last_us, times["begin"])
+    times["kept_from"] = np.minimum(kept_from_us(replay, costs), times["end"])
     bought = bought.assign(price=costs["price_per_hour"].to_numpy(), **times)
     return pd.concat([own, bought], ignore_index=True) if len(own) else bought
 
@@ -175,13 +190,13 @@ def mean_weight(run: RunTables, periods: Periods | None, weight: str) -> float:
 
 def _unplanned(run: RunTables, periods: Periods, weight: str) -> int:
     """Sum a weight over the time outside the planned one, for the nodes that no policy can remove."""
-    if "kept_until" not in periods:
+    if "kept_from" not in periods:
         return 0
     amounts = _amounts(periods, weight)
     assert amounts is not None
     time = measured_time(run)
-    begins_us = np.asarray(periods["begin"], dtype=np.float64)
-    ends_us = np.asarray(periods["kept_until"], dtype=np.float64)
-    ends_us = np.where(ends_us > run.run.t_end_us, np.inf, ends_us)
+    begins_us = np.asarray(periods["kept_from"], dtype=np.float64)
+    ends_us = np.asarray(periods["end"], dtype=np.float64)
+    ends_us = np.where((ends_us > run.run.t_end_us) & (begins_us < ends_us), np.inf, ends_us)
     excess_us = time.within(begins_us, ends_us) - time.within_plan(begins_us, ends_us)
     return int(np.rint(excess_us).astype(np.int64).astype(object) @ amounts.astype(object))

@@ -103,7 +103,7 @@ def _least_cost(run: RunTables) -> float:
     paid = provisioned(run.replay)
     if offerings is None or paid is None or measured_time(run).is_instant:
         return math.nan
-    kept = paid.assign(end=paid["kept_until"])
+    kept = paid.assign(begin=paid["kept_from"])
     stays = workload_stays(run.replay)
 
     def mean(periods: pd.DataFrame, amounts: Ints) -> float:

@@ -28,7 +28,7 @@ from ksched.report.metrics.totals import total_of
 from ksched.units import RESOURCE_UNITS
 
 _UNITS = {name: RESOURCE_UNITS[name].name for name in ("cpu", "memory", "gpu")}
-_TIMES = ("begin", "end", "kept_until")
+_TIMES = ("begin", "end", "kept_from")
 _HOURS = {"cpu": "core-h", "memory": "GiB-h", "gpu": "GPU-h"}
 _PRICES = Need(
     "a price for every node",

@@ -14,7 +14,7 @@ from ksched.report.data import power
 from ksched.report.data.measured_time import measured_time
 from ksched.report.data.power import Floats, Rate, energy_options, takes_time
 from ksched.report.data.results import RunTables
-from ksched.report.data.weighed_nodes import is_in_minimum, leaving_machines
+from ksched.report.data.weighed_nodes import kept_from_us, leaving_machines
 from ksched.report.metrics.needs import TIMED, Need, Setting, energy_need
 from ksched.report.metrics.registry import metric
 from ksched.units import US_PER_HOUR
@@ -69,14 +69,14 @@ def _lasting(run: RunTables, intervals: pd.DataFrame) -> pd.DataFrame:
 
 
 def _of_kept_nodes(run: RunTables, intervals: pd.DataFrame) -> pd.DataFrame:
-    """Select the intervals of the fixed nodes, and add one for each machine of a group's minimum."""
+    """Select the intervals of the fixed nodes, and those in which a machine is a part of its group's minimum."""
     costs = run.replay.optional("node_costs")
     if costs is None:
         return intervals
-    is_bought = intervals["node"].isin(costs["node"])
-    is_kept = intervals["node"].isin(costs["node"][is_in_minimum(run.replay, costs)])
-    minimum = intervals[is_kept].drop_duplicates("node").assign(end=np.inf)
-    return pd.concat([intervals[~is_bought], minimum])
+    by_machine = dict(zip(costs["node"], kept_from_us(run.replay, costs), strict=True))
+    since_us = intervals["node"].map(by_machine).astype("float64").fillna(0)
+    kept = intervals.assign(begin=np.maximum(intervals["begin"], since_us))
+    return kept[kept["begin"] < kept["end"]]
 
 
 def _integral(

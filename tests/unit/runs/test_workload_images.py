@@ -17,4 +17,4 @@ def test_pods_of_one_template_and_image_share_their_spec(tmp_path: Path) -> None
     pods = [pod for arrival in changed for pod in arrival.objects]
     assert [pod.spec.containers[0].image for pod in pods] == ["image-0:v1", "image-1:v1"] * 3
     assert len({id(pod.spec) for pod in pods}) == 2
-    assert (len(changed), changed.pods, changed.last_ns()) == (len(replay), replay.pods, replay.last_ns())
+    assert (len(changed), changed.pods, changed.work_span_ns()) == (len(replay), replay.pods, replay.work_span_ns())

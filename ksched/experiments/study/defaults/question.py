@@ -15,6 +15,7 @@ from ksched.question import (
     FEW_WAITING,
     GOALS,
     MEAN_WAIT,
+    OF_NODES_IN_USE,
     OF_NODES_PROVISIONED,
     WAITS,
     Goal,
@@ -104,7 +105,8 @@ def _ask_workload(request: StudyRequest, facts: Facts) -> Asked:
     usual = choose_question(named, workload, known)
     reason = "it is the goal of the search" if named else _reason_of(workload)
     is_observed = workload.traits.is_running_today or workload.traits.has_lasting_usage
-    if usual.metric in OF_NODES_PROVISIONED and not is_observed and facts.get(Fact.BATCH, False):
+    counts_nodes = usual.metric in OF_NODES_PROVISIONED or (bool(named) and usual.metric in OF_NODES_IN_USE)
+    if counts_nodes and not is_observed and facts.get(Fact.BATCH, False):
         return Asked(choose_question(named, workload._replace(is_batch=True), known), reason)
 
     of_unplaced = choose_question(named, workload._replace(is_overfull=True), known)
