@@ -21,7 +21,7 @@ from ksched.report.analysis.comparison import PRIMARY, Comparison, has_reason
 from ksched.report.analysis.conflicts import rule_warnings
 from ksched.report.analysis.plugin_effects import effect_warnings
 from ksched.report.analysis.preferences import preference_warnings
-from ksched.report.analysis.primary import chosen_metrics, skipped_code
+from ksched.report.analysis.primary import chosen_metrics, keys_of, skipped_code
 from ksched.report.analysis.reasons import Reason
 from ksched.report.answer import sentences
 from ksched.report.answer.record import Answer
@@ -230,7 +230,8 @@ def _without_values(comparison: Comparison) -> list[str]:
     """Name the declared metrics that no run has, where others answer the question."""
     if not (comparison.declared and comparison.primary):
         return []
-    if comparison.question.metrics == chosen_metrics(comparison.results):
+    chosen = map(comparison._differences._tested_key, keys_of(chosen_metrics(comparison.results)))
+    if keys_of(comparison.question.metrics) == list(chosen):
         return []
     answered = {name for key in comparison.primary for name in (key[0], ".".join(key))}
     # The experiment file that `compare` stores lists these even without zones or services.
