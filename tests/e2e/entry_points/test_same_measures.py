@@ -126,7 +126,7 @@ def test_a_job_counts_by_its_arrival_although_a_dependency_releases_it_later():
 
 
 @pytest.mark.parametrize(("scaler", "minimum"), [(None, 1), ("cluster-autoscaler", 0)])
-def test_the_energy_of_a_run_ends_with_it(tmp_path, scaler, minimum):
+def test_the_energy_of_a_run_does_not_depend_on_a_slower_one(tmp_path, scaler, minimum):
     (tmp_path / "speed.py").write_text(BY_SPEED)
     reference = f"{tmp_path / 'speed.py'}:BySpeed"
     fast, slow = ({"score": {reference: 1}, "args": {"BySpeed": {"sign": sign}}} for sign in (1, -1))
@@ -136,6 +136,7 @@ def test_the_energy_of_a_run_ends_with_it(tmp_path, scaler, minimum):
     groups = {"s": {"like": "s", "min": 1, "max": 1}, "f": {"like": "f", "min": minimum, "start": 1, "max": 1}}
     autoscaling = {"groups": groups, "scaler": scaler}
     job = [{"job": "a", "submit": 0, "run": 360, "cpu": 1}]
-    result = ksched.evaluate({"fast": fast, "slow": slow}, job, nodes=nodes, autoscaling=autoscaling, **QUIET)
+    keys = {"autoscaling": autoscaling, "energy": {"switch_off_empty": False}}
+    result = ksched.evaluate({"fast": fast, "slow": slow}, job, nodes=nodes, **keys, **QUIET)
     # The fast run has both nodes for 180 s, however long the slow one takes. A node uses 0.005 kWh in that time.
     assert result.summary("energy")["energy"]["fast"] == pytest.approx(0.01)

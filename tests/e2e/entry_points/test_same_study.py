@@ -91,6 +91,12 @@ def values(metric):
     )
 
 
+def primary_value(result, policy):
+    """Return a policy's value in the experiment's primary metric. For a mean of nodes, the summary has the total."""
+    metric, _, part = result.results.experiment["primary"][0].partition(".")
+    return result.comparison.row(policy, *result.comparison.workloads, metric, part)["value"]
+
+
 @pytest.mark.sample(3, release=4)
 @pytest.mark.parametrize("autoscales", [False, True])
 @pytest.mark.parametrize("has_prices", [False, True])
@@ -126,7 +132,7 @@ def test_every_entry_point_makes_the_same_replays(cli, monkeypatch, write, has_p
         assert {spec.run_id for spec in make_plan(load_experiment(file)).selected} == set(expected.values())
 
     with ksched.Objective(trace, defaults="auto", isolate=False, **keys) as objective:
-        assert objective(policy).value == pytest.approx(answer.findings[0].result.value, rel=1e-12)
+        assert objective(policy).value == pytest.approx(primary_value(result, "keep"), rel=1e-12)
 
     pytest.importorskip("optuna")
     policy["args"]["Keep"]["spare"] = "${spare}"
@@ -186,7 +192,7 @@ def test_a_search_gets_the_value_of_the_whole_trace_and_can_hold_out_periods():
     result = ksched.evaluate("BestFit", trace, rivals=[], **AUTO)
     assert result.results.axes["seed"] == tuple("012345678")
     with ksched.Objective(trace, defaults="auto", isolate=False) as objective:
-        assert objective("BestFit").value == pytest.approx(result.answer.findings[0].result.value)
+        assert objective("BestFit").value == pytest.approx(primary_value(result, "BestFit"))
     with ksched.Objective(trace, defaults="auto", holdout=2, isolate=False) as objective:
         assert objective.seeds == [1, 2, 3, 4, 5, 6]
 
@@ -355,7 +361,7 @@ def test_a_batch_under_an_autoscaler_is_judged_by_its_whole_bill():
     keys = {"autoscaling": {"recorded": True, "scaler": scaler}, "rivals": []}
     result = ksched.evaluate("MostAllocated", jobs, nodes=nodes, **keys, **ONCE, **AUTO).answer.findings[0].result
     # Two nodes for two hours, or one of them only until it has been unneeded for ten minutes.
-    assert (result.metric.name, result.other_value) == ("cost", pytest.approx(4, abs=0.01))
+    assert (result.metric.name, result.other_value) == ("total_cost_provisioned", pytest.approx(4, abs=0.01))
     assert result.value == pytest.approx(2 + 1 / 6, abs=0.02)
 
 

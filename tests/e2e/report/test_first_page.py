@@ -111,7 +111,8 @@ def test_a_time_leads_with_its_distribution(metric, name, tmp_path):
 
 def test_energy_leads_with_power(tmp_path):
     cluster = nodes(idle_watts=50, max_watts=[100, 200, 300, 400])
-    result = ksched.evaluate(["default", "FirstFit"], jobs(), nodes=cluster, primary=["energy"], seed=[1], **QUIET)
+    keys = {"primary": ["energy"], "energy": {"switch_off_empty": False}, "seed": [1]}
+    result = ksched.evaluate(["default", "FirstFit"], jobs(), nodes=cluster, **keys, **QUIET)
     assert open_figures(result, tmp_path)[:2] == ["change", "power"]
     for policy, drawn in data_of(result.plot("power")).groupby("policy"):
         served = core_seconds(result, policy, lambda job: 2).reindex(NAMES, fill_value=0)
@@ -177,8 +178,8 @@ def test_an_unused_node_is_blank():
 
 def test_a_trade_off_has_the_first_two_primary_metrics_or_those_that_are_asked_for():
     result = ksched.evaluate(PAIR, jobs(), nodes=nodes(), primary=["nodes_in_use_mean", "makespan"], **QUIET)
-    assert result.plot("trade_off").title == "Nodes in use against makespan"
-    assert result.plot("trade_off", y="makespan").title == "Makespan against nodes in use"
+    assert result.plot("trade_off").title == "Node-hours in use against makespan"
+    assert result.plot("trade_off", y="makespan").title == "Makespan against node-hours in use"
     figure = result.plot("trade_off", x="imbalance_mean.cpu", y="nodes_used")
     means = result.summary(["imbalance_mean.cpu", "nodes_used"])
     assert data_of(figure)[["cost", "value"]].to_numpy() == pytest.approx(means.to_numpy(), rel=1e-4)

@@ -38,8 +38,9 @@ def test_an_axis_keeps_its_column(name, tmp_path):
     frame = ksched.results(tmp_path / "out")
     assert sorted(frame[name].astype(str)) == ["1", "1", "2", "2"]
     answer = ksched.compare(results).answer
-    assert answer.column.metric == "cost_in_use"
-    assert [(one.result.value, one.result.other_value) for one in answer.findings] == [(2, 10), (2, 10)]
+    assert answer.column.metric == "total_cost_in_use"
+    bills = pytest.approx((2 * 2000 / 3600, 10 * 2000 / 3600))
+    assert [(one.result.value, one.result.other_value) for one in answer.findings] == [bills, bills]
 
 
 @pytest.mark.parametrize("name", NAMES)

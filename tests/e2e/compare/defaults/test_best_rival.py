@@ -149,8 +149,9 @@ def test_a_named_rival_skips_the_panel(compared):
 
 @pytest.mark.parametrize("rivals", [["best-fit"], ["best-fit", "FirstFit"]])
 def test_a_metric_without_a_direction_names_only_a_single_rival(compared, rivals):
-    _, summary = compared("--metric", "nodes_used", *(word for rival in rivals for word in ("--rival", rival)))
-    assert ("Against " in summary) == (len(rivals) == 1)
+    comparison, _ = compared("--metric", "nodes_used", *(word for rival in rivals for word in ("--rival", rival)))
+    opponents = {matchup.result.other for matchup in comparison.answer.matchups}
+    assert opponents & set(rivals) == (set(rivals) if len(rivals) == 1 else set())
 
 
 def test_heft_is_a_rival_on_a_workflow(compared):

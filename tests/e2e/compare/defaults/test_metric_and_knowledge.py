@@ -65,7 +65,7 @@ def test_a_policy_that_saves_nodes_by_a_queue_does_not_win_whoever_chose_the_met
     keys = {"primary": [metric]} if is_named else {}
     comparison = ksched.evaluate(OneNode, jobs, nodes=nodes_of(3), **keys, **QUIET).comparison
     (workload,) = comparison.workloads
-    assert comparison.primary == ((metric, ""),)
+    assert comparison.primary == (("node_hours_in_use", ""),)
     assert comparison.mean("OneNode", workload, metric) < comparison.mean("default", workload, metric)
     assert [bar.gap.metric for bar in comparison.answer.bars] == ["slowdown_mean"]
 

@@ -94,7 +94,7 @@ def test_a_deadline_policy_is_judged_by_its_misses(study):
 
 def test_the_largest_gain_is_named_beside_a_loss(study):
     summary, _, _ = study(DUE, NODE, BY_DEADLINE, "--metric", "job_wait_mean")
-    assert "Its largest gain is fewer missed deadlines (0.0% against 33.3%)" in summary
+    assert "The largest gain of mine is 33 pp fewer missed deadlines (0.0% against 33.3%)" in summary
 
 
 def test_bookkeeping_is_no_input(study):
@@ -114,7 +114,7 @@ def test_bookkeeping_is_no_input(study):
 def test_undone_work_wins_nothing(study, method):
     """The run ends before the deadline of the job that never starts."""
     summary, _, _ = study(DUE, WITH_WATTS[:1], method)
-    assert "No winner" in summary and "mine did less work than default" in summary
+    assert "mine cannot be compared with default" in summary and "it did less work than default" in summary
     assert "largest gain" not in summary
 
 

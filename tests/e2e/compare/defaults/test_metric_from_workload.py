@@ -64,21 +64,21 @@ def test_jobs_that_never_complete_are_not_judged_by_completion_time():
 
 @pytest.mark.parametrize(
     ("lifetime", "mean"),
-    [({"run": [100, 90]}, 1.9), ({"end": 100, "service": ["x", "y"]}, 1.9), ({}, 2), ({"run": [5, 1000]}, 0.5)],
+    [({"run": [100, 90]}, 1.9), ({"end": 100, "service": ["x", "y"]}, 1.9), ({}, 2), ({"run": [5, 1000]}, 1)],
 )
-def test_time_average_covers_the_time_in_which_most_pods_run(lifetime, mean):
+def test_time_average_covers_the_time_in_which_some_pod_runs(lifetime, mean):
     columns = {name: name for name in lifetime}
     trace = from_jobs(jobs_of(submit=[0, 10], cpu=3, **lifetime), NODES, columns=columns)
     assert ksched.evaluate("FirstFit", trace, **QUIET).summary("nodes_in_use_mean").iloc[-1, 0] == pytest.approx(mean)
 
 
-@pytest.mark.parametrize(
-    ("submit", "run", "end"), [([0, 10], [5, 1000], "the last arrival"), ([0] * 12, 100, "the batch would end")]
-)
-def test_summary_says_why_a_time_average_ends_early(submit, run, end):
-    jobs = jobs_of(submit=submit, cpu=3, run=run)
-    result = ksched.evaluate("FirstFit", jobs, primary=["nodes_in_use_mean"], **ONE_REPLAY)
-    assert f"until {end}" in str(result.answer)
+@pytest.mark.parametrize(("run", "is_late"), [(1000, True), (10, False)])
+def test_summary_says_if_most_work_follows_the_last_arrival(run, is_late):
+    """Of three long jobs, 30 s of 3,000 lie before the last arrival."""
+    jobs = jobs_of(submit=[0, 10, 20], cpu=1, run=run)
+    result = ksched.evaluate("LeastAllocated", jobs, primary=["nodes_in_use_mean"], **ONE_REPLAY)
+    assert result.answer.assumptions.late_share == pytest.approx(0.99 if is_late else 0)
+    assert ("99% of the work lies after the last arrival; `horizon`" in str(result.answer)) == is_late
 
 
 def test_jobs_that_arrive_together_get_a_mean_and_not_their_peak():

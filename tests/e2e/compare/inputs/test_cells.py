@@ -94,7 +94,7 @@ def test_the_value_and_the_test_come_from_the_same_runs():
     result = ksched.evaluate({"default": {}, "first": "FirstFit"}, cloud(large=8), **keys, **QUIET)
     assert len(result.results.finished) == 16
     (finding,) = result.answer.findings
-    assert (finding.result.verdict, finding.result.evidence.wins) == ("better", 8)
+    assert (finding.result.verdict, finding.result.counts) == ("better", (8, 0, 0))
     pods = result.table("pods", policy="first")
     assert len(pods) == 400 and finding.result.value == pytest.approx(1, abs=0.05)
     assert "Values are per cell of 4 nodes." in str(result.answer) and "all 8 cells" in str(result.answer)

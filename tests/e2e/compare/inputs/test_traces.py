@@ -19,7 +19,7 @@ from ksched.report.page.terminal import answer_lines
 from ksched.runs.source import trace_of
 from ksched.traces import from_jobs, write_trace
 
-GIVEN = "Given the exact run times, "
+GIVEN = ", given the exact run times"
 ORDER = """
 class Order:
     name = "Order"
@@ -153,15 +153,16 @@ def test_a_recording_is_named_as_such_before_its_options_are_judged(cli):
 def test_a_policy_is_judged_edited_and_studied_further(cli):
     words = ("jobs", "--policy", "mine.py", "--draws", "6")
     finding, progress = compare(cli, *words)
-    tie = r"mine has the same mean job wait as shortest-oracle\+Backfill \(.*?\)"
-    assert re.match(rf"{GIVEN}{tie}\. {GIVEN}mine is better than default", finding)
+    assert finding.startswith(f"mine is better than default{GIVEN}: ")
+    assert f"mine has the same mean job wait as shortest-oracle+Backfill{GIVEN} (" in finding
     assert re.search(r"Of 11 built-in policies, .*shortest-oracle\+Backfill.* tie for the first place", finding)
     # Three policies replay the trace and six draws. Nine further members of the panel replay only the trace.
     assert "30 runs done" in progress
 
     Path("mine.py").write_text(ORDER.replace("jobs.estimate_s", "(-jobs.estimate_s)"))
     finding, progress = compare(cli, *words)
-    assert finding.startswith(f"{GIVEN}mine is worse than default") and "it is worse" in finding
+    assert finding.startswith(f"mine is worse than default{GIVEN}: ")
+    assert "mine is worse than shortest-oracle+Backfill" in finding
     assert "7 runs done" in progress and "14 kept" in progress
 
     Path("elsewhere").mkdir()
@@ -175,7 +176,7 @@ def test_a_suspending_policy_gets_a_suspending_rival_at_every_load(cli):
     Path("mine.py").write_text(ORDER.replace('"stable")', '"stable"), preempt=True'))
     finding, _ = compare(cli, "jobs", "--policy", "mine.py", "--draws", "0", "--load", "2,1", "--load", "2")
     assert list(ksched.open_results("out").axes["policy"]) == ["default", "mine", "shortest-remaining-time"]
-    assert re.search(r"[Oo]ver both settings, mine .*mean JCT .*By setting: .*load 1 .*load 2 ", finding)
+    assert re.search(r"^mine .* default over both settings.* The change ranges from ", finding)
     assert re.search(r"mean JCT (as|than) shortest-remaining-time.* suspension costs 60 s", finding)
 
 
@@ -189,16 +190,15 @@ def test_the_chosen_metrics_come_first_on_the_screen(long_study):
 def test_a_long_trace_is_replayed_once_for_each_policy(cli, long_study):
     finding = long_study.finding
     progress = long_study.progress
-    assert re.match(
-        rf"{GIVEN}mine is better than default: \S+ lower mean JCT.* all 12 periods.* Against fcfs .* better", finding
-    )
+    assert re.match(rf"mine is better than default{GIVEN}: \S+ lower mean JCT.* mine is better than fcfs", finding)
+    assert "mine is ahead of default in all 12 periods" in finding
     assert "3 runs done" in progress and "draws" not in progress
 
     # A difference that is not significant is no reason for draws.
     long_study.copy_here()
     Path("mine.py").write_text(ORDER.replace("jobs.estimate_s", "(jobs.id % 2)"))
     finding, progress = compare(cli, *long_study.words)
-    assert "Not significant" in finding
+    assert "which may be chance" in finding
     assert "1 run done" in progress and "draws" not in progress
 
 
@@ -229,9 +229,10 @@ def test_a_filled_cluster_is_judged_by_its_idle_gpus(filled_study):
     filled_study.copy_here()
     pods = ksched.open_results("out").table("pods").dropna(subset="node")
     idle = 100 - pods.groupby("policy", observed=True)["gpu_milli"].sum() / 6 / 320
-    first, _, *others = filled_study.finding.split(". ")
-    assert first.endswith(f"idle GPU capacity than default ({idle['GpuRandom']:.1f}% against {idle['default']:.1f}%)")
-    assert any(sentence.startswith(f"Against FGD ({idle['FGD']:.1f}%)") for sentence in others)
+    lines = [line for line in filled_study.finding.split(". ") if "idle GPU capacity" in line]
+    for line, opponent in zip(lines[:2], ["default", "FGD"], strict=True):
+        assert line.startswith("GpuRandom ") and opponent in line
+        assert f"({idle['GpuRandom']:.1f}% against {idle[opponent]:.1f}%" in line
     assert "18 runs done" in filled_study.progress
 
 
@@ -244,7 +245,7 @@ def test_refusing_awkward_pods_does_not_win(cli, filled_study):
 """)
     finding, progress = compare(cli, "shares", "--policy", "picky.py", "--rival", "FGD")
     assert "1 run done" in progress and "2 kept" in progress  # its first replay rules out a verdict
-    assert "dropped although" in finding and "studies: [admission]" in finding and ": better" not in finding
+    assert "dropped although" in finding and "studies: [admission]" in finding and "is better than" not in finding
 
 
 @pytest.mark.slow
@@ -367,7 +368,7 @@ def single_replay(long_study, tmp_path_factory):
 def test_one_replay_names_its_rival_beside_the_result_and_no_windows(single_replay):
     single_replay.copy_here()
     result = "\n".join(line.plain for line in answer_lines(ksched.compare(ksched.open_results("out")))[:2])
-    assert "than default" in result and "no CI" in result and "Against fcfs" in result
+    assert re.search(r"than default.*which was not tested\.\nmine has .* than fcfs", result)
     page = Path("out/report/index.html").read_text("utf-8")
     shown = re.sub(r"(?s)<script.*?</script>|<[^>]*>", " ", page)
     assert not re.search(r"\bwindows?\b", f"{single_replay.finding} {single_replay.progress} {shown}")

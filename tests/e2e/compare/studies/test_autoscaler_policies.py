@@ -82,7 +82,7 @@ def test_buying_too_little_cannot_win():
     assert result.value < 0.8 * result.other_value
     assert not result.is_comparable
     assert [(bar.policy, bar.gap.metric) for bar in answer.bars] == [("stingy", "slowdown_mean")]
-    assert "a trade-off, and no win" in str(answer)
+    assert "but it breaks the limit on mean slowdown" in str(answer).splitlines()[0]
 
 
 def test_buying_too_late_is_exposed():
@@ -93,7 +93,7 @@ def test_buying_too_late_is_exposed():
     answer = evaluate(Late, groups=groups, scaler="cluster-autoscaler").answer
     (finding,) = answer.findings
     assert finding.result.value < finding.result.other_value
-    assert "job_wait_mean" in [cost.metric.name for cost in finding.costs]
+    assert "job_wait_mean" in [loss.metric.name for loss in answer.matchups[0].regressions]
     assert "wait" in str(answer)
 
 
@@ -104,7 +104,7 @@ def test_a_node_pool_means_the_same_on_the_command_line_in_python_and_in_a_searc
     done = cli(*COMPARE, "--policy", "patient.yaml", "--arg", "consolidateAfter=0s,20m")
     assert done.code == 0, done.err
     assert "Evicted pods" in done.out and "wait" in done.out
-    values = pd.read_parquet("out/report/tables/comparison.parquet").query("metric == 'cost_provisioned'")["value"]
+    values = pd.read_parquet("out/report/tables/comparison.parquet").query("metric == @result.metric.name")["value"]
     assert sorted(values) == [result.other_value, result.value]
 
     policy = {"profile": "patient.yaml", "autoscaler": {"pools": {"general": {"consolidate_after": "${after}"}}}}
@@ -164,7 +164,7 @@ def test_the_candidates_of_an_objective_get_the_autoscaler_of_a_comparison():
 
 def test_other_policies_get_the_settings_of_the_baseline(cli):
     done = cli(*COMPARE, "--policy", "BalancedConsolidation", "--arg", "k=1000", "--baseline", "patient.yaml")
-    assert "has the same hourly cost" in done.out
+    assert "has the same cost of nodes provisioned" in done.out
     assert cli("diff", "out", "--a", "policy=patient", "--b", "policy=BalancedConsolidation").code == 0
 
 

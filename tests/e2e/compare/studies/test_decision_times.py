@@ -59,8 +59,9 @@ def test_the_clusters_decision_time_is_paired_at_each_value():
     result = ksched.evaluate(["default", "BestFit"], "jobs.csv", nodes="nodes.csv", jobs=1, progress=False, **keys)
     assert result.comparison.workloads == ("1s", "10s")
     summary = str(result.comparison.answer)
-    assert summary.startswith("With the same time for both, BestFit shows no crossing")
-    assert "BestFit against default" not in summary
+    # The mean waits are 1 and 19 s under BestFit.
+    assert "than default over both settings (10.0 s against" in summary
+    assert "With the same time for both, BestFit shows no crossing" in summary
 
 
 def keys_of(policy, *arguments):
@@ -120,6 +121,6 @@ def test_carbon_needs_no_experiment_file(cli):
     assert "--energy carbon=" in cli(*words).err
     assert cli(*words, "--energy", "carbon=500", "--energy", "machines={'*': [1800, 1800]}").code == 0
     comparison = ksched.compare(ksched.open_results("out"))
-    # Two nodes draw 3.6 kW until this policy ends after 101 s, which is 0.101 kWh.
+    # A node in use draws 1.8 kW. One holds the small jobs for 101 s, and the other the large job for 10 s.
     assert comparison.runs[comparison.workloads[0]]["BestFit"][0].t_end_us == 101_000_000
-    assert comparison.mean("BestFit", *comparison.workloads, "carbon") == pytest.approx(0.101 * 0.5)
+    assert comparison.mean("BestFit", *comparison.workloads, "carbon") == pytest.approx(1.8 * (101 + 10) / 3600 * 0.5)

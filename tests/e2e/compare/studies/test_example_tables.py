@@ -177,7 +177,8 @@ def test_the_emissions_and_savings_of_lets_wait_awhile(cli, country, tonnes, sav
     folder = Path(os.environ["KSCHED_DATA"], "studies", "carbon")
     tables = [f"{folder}/jobs.csv", "--nodes", f"{folder}/nodes.csv", "--signals", f"{folder}/{country}.csv"]
     options = "--policy CarbonDelay --arg interrupts=false,true --set job_overheads.suspend=0s --metric carbon"
-    carbon = compare(cli, "compare", *tables, *options.split(), "--rival", "none", "--draws", "0")["carbon"]
+    roles = ("--baseline", "default", "--rival", "none")
+    carbon = compare(cli, "compare", *tables, *options.split(), *roles, "--draws", "0")["carbon"]
     # The expected figures skip the quarter hours that a part of the British series has.
     assert carbon["default"] / 1000 == pytest.approx(tonnes, abs=0.01)
     saved = 100 * (1 - carbon.drop("default") / carbon["default"])

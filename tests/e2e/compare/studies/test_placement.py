@@ -51,13 +51,14 @@ def evaluate(policies, jobs=None, **keys):
 
 def recomputed(pods, jobs):
     """Compute the four metrics from the table of pods, second by second."""
-    seconds = np.arange(jobs["submit"].min(), jobs["submit"].max() + 1) - jobs["submit"].min()
     begin = pods["t_scheduled_us"].to_numpy() / 1e6
     end = pods["t_end_us"].to_numpy() / 1e6
+    seconds = np.arange(end.max())
     in_use = [pods["node"][(begin <= second) & (second < end)].nunique() for second in seconds]
+    busy_s = np.count_nonzero(in_use)  # no job waits, so this is the planned time
     wants_ssd = pods["job"].isin(jobs["job"][jobs["prefers"] != ""])
     on_ssd = pods["node"].isin(NODES["name"][NODES["labels"] != ""])
-    return [np.mean(in_use[:-1]), max(in_use), 100 * on_ssd[wants_ssd].mean(), 100 * (pods["node"] == "n01").mean()]
+    return [sum(in_use) / busy_s, max(in_use), 100 * on_ssd[wants_ssd].mean(), 100 * (pods["node"] == "n01").mean()]
 
 
 @pytest.mark.parametrize("plain", ["0", "1"])
@@ -119,7 +120,7 @@ def test_the_latex_table_tells_the_whole_replay_from_a_typical_period(periods):
     lines = main_table(comparison).partition(r"\midrule")[2].splitlines()
     assert f"{100 - 100 * row['value'] / row['baseline']:.1f}" in lines[1]
     table = main_table(comparison)
-    assert "separate periods, typically by" in table and "Values are those of the whole replay" in table
+    assert "typical change in one separate period" in table and "Values are those of the whole replay" in table
 
 
 def test_a_separate_period_has_the_jobs_that_run_in_it(periods):
@@ -184,7 +185,7 @@ def test_one_command_asks_about_nodes_where_nothing_waits(tmp_path):
     assert experiment.axis_values["policy"][:4] == ["MostAllocated", "Ssd", "default", "FirstFit+prefs"]
     assert experiment.document.data["trace"]["replicates"] == {"separate_periods": 8}
     text = " ".join(done.output.split())
-    assert "nodes in use" in text and "--load" not in text
+    assert "node-hours" in text and "--load" not in text
     assert "not score" not in text
     runs = ksched.results(tmp_path / "out", metrics=["preferences_met"])
     met = runs.query("seed == '0'").set_index("policy")["preferences_met"]

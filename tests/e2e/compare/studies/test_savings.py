@@ -29,7 +29,7 @@ NODES = pd.DataFrame(
         "pool": ["large", "small", "small"],
     }
 )
-# Each job fills most of a small node, and they overlap from the first arrival to the last.
+# Each job fills most of a small node, and they overlap for all of their 2,000 s.
 JOBS = pd.DataFrame({"submit": [0, 0, 1000], "run": [2000, 2000, 1], "cpu": [3, 3, 0.1], "mem_gb": 1})
 
 
@@ -89,8 +89,10 @@ def test_nodes_count_by_their_price_and_size():
     assert (largest["capacity_in_use.cpu"], smallest["capacity_in_use.cpu"]) == (32, 8)
     assert (largest["capacity_in_use.memory"], smallest["capacity_in_use.memory"]) == (32, 64)
     assert (largest["nodes_in_use_by_pool.small"], smallest["nodes_in_use_by_pool.small"]) == (0, 2)
-    assert (largest["packing_density.cpu"], smallest["packing_density.cpu"]) == (100 * 6 / 32, 100 * 6 / 8)
-    assert result.answer.column.metric == "cost_in_use"
+    cores = 6 + 0.1 / 2000
+    assert largest["packing_density.cpu"] == pytest.approx(100 * cores / 32)
+    assert smallest["packing_density.cpu"] == pytest.approx(100 * cores / 8)
+    assert result.answer.column.metric == "total_cost_in_use"
 
 
 def test_a_price_column_equals_the_key():
@@ -106,7 +108,7 @@ def test_an_instance_type_may_have_the_price():
 
 def test_there_is_no_winner_if_cores_and_memory_disagree():
     answer = str(ksched.evaluate(SIZES, JOBS, nodes=NODES, **QUIET).answer)
-    assert answer.startswith("No winner") and "--price" in answer
+    assert "but there is no winner" in answer.splitlines()[0] and "--price" in answer
 
 
 @pytest.mark.parametrize("prices", [{"small": 1}, {"small": 1, "lrage": 3}])
@@ -206,7 +208,7 @@ def test_an_autoscaler_works_on_any_trace_and_an_evicted_job_starts_again(cli):
     done = cli("compare", "vms", "--autoscale", "--policy", "MostAllocated", "--draws", "0", "-o", "out", "-j", "1")
     assert done.code == 0, done.err
     results = ksched.open_results("out")
-    assert ksched.compare(results).answer.column.metric == "cost_provisioned"
+    assert ksched.compare(results).answer.column.metric == "total_cost_provisioned"
     pods = results.table("pods", policy="MostAllocated")
     assert len(pods) == 5
     (replacement,) = pods[pods["incarnation"] == 1].itertuples()

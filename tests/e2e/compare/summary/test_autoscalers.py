@@ -43,7 +43,7 @@ class OneNode:
 @pytest.mark.parametrize("bought", [0, 1])
 def test_own_nodes_cost_nothing(bought):
     result = evaluate(jobs_of([0, 100, 200], 50), cloud(bought, 1, trace_nodes=True))
-    assert result.answer.column.metric == "cost_provisioned"
+    assert result.answer.column.metric == "total_cost_provisioned"
     values = result.summary(["cost_provisioned", "nodes_provisioned"])
     assert values.loc["packed"].tolist() == [2 * bought, 1 + bought]
 
@@ -62,9 +62,10 @@ def test_a_batch_is_billed_until_it_ends(submit, keys, length_s):
 
 @pytest.mark.parametrize(("after", "length_h"), [("", 1), ("a|b", 2)])
 def test_delaying_a_batch_saves_nothing(after, length_h):
+    """No policy can remove the three nodes, so they count for as long as the batch would take without waits."""
     jobs = jobs_of(0, 3600, job=list("abc"), after=["", "", after])
     result = evaluate(jobs, cloud(3, scaler=None), {"default": {}, "slow": OneNode})
-    assert result.summary("cost_provisioned").iloc[:, 0].tolist() == pytest.approx([6, 3 * 6 / length_h], rel=1e-3)
+    assert result.summary("cost").iloc[:, 0].tolist() == pytest.approx([6 * length_h] * 2, rel=1e-3)
 
 
 def test_delaying_a_stream_past_its_last_arrival_wins_nothing():
@@ -74,16 +75,17 @@ def test_delaying_a_stream_past_its_last_arrival_wins_nothing():
     assert not finding.result.is_comparable
 
 
-def test_one_long_job_does_not_extend_the_bill_of_a_stream():
-    result = evaluate(jobs_of(range(0, 500, 100), [7200, 50, 50, 50, 50]), cloud(3), {"default": {}})
-    assert result.summary("cost_provisioned").iloc[0, 0] == 6
+def test_one_long_job_extends_the_bill_of_its_own_node_only():
+    result = evaluate(jobs_of([0, 100, 100], [7200, 50, 50]), cloud(3), {"default": {}})
+    # The two other nodes leave ten minutes after their jobs.
+    assert result.summary("cost").iloc[0, 0] == pytest.approx(2 * (7200 + 2 * 750) / 3600, rel=0.01)
 
 
 @pytest.mark.parametrize("rule", ["restart", "resume"])
 def test_evictions_are_a_cost(rule):
     jobs = jobs_of([0, 1], 3600, cpu=1)
     answer = evaluate(jobs, cloud(2, on_eviction=rule), {"packed": "MostAllocated", "default": {}}).answer
-    costs = {cost.column.metric: (cost.value, cost.other_value) for cost in answer.findings[0].costs}
+    costs = {cost.column.metric: (cost.value, cost.other_value) for cost in answer.matchups[0].regressions}
     assert costs["evicted_pods"] == (1, 0)
     assert costs.keys().isdisjoint({"lost_pods", "moved_pods"})
 

@@ -59,12 +59,12 @@ def test_prose_names_the_two_largest_regressions_and_the_table_all():
     values = {policy: {name: [value] for name, value in own.items()} for policy, own in policies.items()}
     focus = ["first", "second", "third"]
     answer = invented(values, primary=["nodes_in_use_mean"], focus=focus, risk_limits={"preferences_met": None}).answer
-    for finding in answer.findings:
-        names = [cost.metric.name for cost in finding.costs]
-        assert names == ["deadline_misses", "preferences_met", "lost_pods", "job_wait_mean"]
-        assert all(cost.column in answer.columns for cost in finding.costs)
+    for matchup in answer.matchups:
+        assert [loss.metric.name for loss in matchup.regressions] == ["deadline_misses", "preferences_met"]
+    rows = {column.metric for column in answer.columns}
+    assert rows >= {"deadline_misses", "preferences_met", "lost_pods", "job_wait_mean"}
     prose = headline(answer).lead
-    assert len(prose.split()) <= 80
+    assert len(prose.splitlines()) == 2 * len(focus)
     assert prose.count("missed deadlines") == prose.count("preferences met") == 3 and "wait" not in prose
 
 
@@ -104,7 +104,7 @@ def test_a_mover_gets_the_scores_of_the_baseline_and_its_moves_are_stated_everyw
 
     pods = ksched.open_results("out").table("pods", policy="gather", seed="0").dropna(subset="node")
     moves = sum((nodes.to_numpy()[1:] != nodes.to_numpy()[:-1]).sum() for _, nodes in pods.groupby("job")["node"])
-    cost = f"more moved pods ({moves} against 0; Consolidate: "
+    cost = f"more moved pods ({moves} against 0)"
     assert moves > 5
     latex = Path("out/report/tables/main.tex").read_text().replace(r"}\\{", " ")  # headings are wrapped
     for text in (done.out, Path("out/report/index.html").read_text(), latex):
@@ -117,7 +117,7 @@ def test_periods_that_miss_most_of_a_gain_say_so(nodes, advice, tmp_path):
     policies = {"first": "FirstFit", "gather": f"FirstFit+{tmp_path / 'gather.py'}"}
     keys = {"replicates": {"separate_periods": 8}, "primary": ["nodes_in_use_mean"], "on_preemption": "resume"}
     answer = ksched.evaluate(policies, bursts(1), nodes=NODES[:nodes], **keys, **QUIET).answer
-    assert answer.findings[0].result.change.size < -70 and answer.findings[0].result.evidence.ties == 7
+    assert answer.findings[0].result.change.size < -70 and answer.findings[0].result.typical.tied == 7
     assert f"cannot see a gain that builds up; {advice}" in str(answer)
 
 
@@ -222,5 +222,5 @@ def test_delays_beyond_the_end_of_separate_periods_win_no_verdict():
 def test_a_saving_in_nodes_is_set_against_moves(asked, cost):
     mine = {asked: [20], "lost_pods": [9], "moved_pods": [9]}
     base = {name: [0] for name in mine} | {asked: [30]}
-    (finding,) = invented({"base": base, "mine": mine}, primary=[asked]).answer.findings
-    assert [one.metric.name for one in finding.costs] == [cost]
+    (matchup,) = invented({"base": base, "mine": mine}, primary=[asked]).answer.matchups
+    assert [loss.metric.name for loss in matchup.regressions] == [cost]

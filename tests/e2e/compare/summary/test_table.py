@@ -34,7 +34,7 @@ ROWS = {
     "unscheduled_pods": "Unscheduled pods",
     "deadline_misses": "Missed deadlines",
     "wasted_work": "Wasted CPU time",
-    "nodes_in_use_mean": "Nodes in use",
+    "node_hours_in_use": "Node-hours",
 }
 SECONDS = {"ms": 0.001, "s": 1, "min": 60, "h": 3600, "d": 86_400}
 
@@ -79,11 +79,11 @@ def largest_regression(stored, jobs, primary):
         "%": 100,
         "pods": len(jobs),
         "h": (jobs.cpu * jobs.run).sum() / 3600,
-        "nodes": 0,
     }
     sizes = {}
     for row in stored.drop(primary).itertuples():
-        sizes[row.Index] = (row.value - row.baseline) / max(row.value, row.baseline, wholes[row.unit])
+        whole = 0 if row.Index == "node_hours_in_use" else wholes[row.unit]
+        sizes[row.Index] = (row.value - row.baseline) / max(row.value, row.baseline, whole)
     name = max(sizes, key=sizes.get)
     return name if sizes[name] >= 0.05 else None
 

@@ -16,6 +16,7 @@ pytestmark = pytest.mark.slow
 
 ONCE = ("--baseline", "default", "--rival", "none", "--draws", "0", "-j", "1", "--no-figures", "-o", "out")
 QUIET = {"progress": False, "jobs": 1}
+EMPTY_NODES = "An empty node draws no power"
 TWO_NODES = [{"name": name, "cpu": 4, "mem_gb": 8, "disk_gb": 100} for name in "ab"]
 
 
@@ -46,32 +47,31 @@ def test_an_incomparable_change_is_no_trade_off_and_its_mark_says_why(cli):
     assert reason in Path("out/report/tables/main.tex").read_text()
 
 
-@pytest.mark.parametrize(("full_watts", "change"), [(200, "38% lower"), (400, "4.2% higher")])
-def test_energy_ends_with_its_own_run_and_names_that_period(cli, full_watts, change):
-    """Both nodes idle at 100 W. The job takes an hour on the one, which adds 40 W, and half of that on the other."""
+@pytest.mark.parametrize(("full_watts", "change"), [(200, "29% lower"), (400, "43% higher")])
+def test_energy_leaves_empty_nodes_out_and_says_so(cli, full_watts, change):
+    """The job takes an hour on the one node, at 140 W, and half of that on the other, which it fills."""
     nodes = f"name,cpu,speed,idle_watts,max_watts\nslow,8,1,100,180\nquick,4,2,100,{full_watts}\n"
     policy = score_file("nodes.speed(pod)")
     text = summary(cli, "job,submit_s,run_s,cpu\na,0,3600,4\n", nodes, "--policy", policy, "--metric", "energy")
-    own_wh = (100 + full_watts) / 2
-    assert text.startswith(f"mine has {change} energy than default ({own_wh:.1f} Wh against 240.0 Wh)")
-    period = "sums energy and job energy until each policy's own last job has ended"
-    assert period in text
+    own_wh = full_watts / 2
+    assert text.startswith(f"mine has {change} energy than default ({own_wh:.0f} Wh against 140 Wh)")
+    assert EMPTY_NODES in text
     printed = [line for line in Path("out/report/tables/main.tex").read_text().splitlines() if not line.startswith("%")]
-    assert period in " ".join(printed)
+    assert EMPTY_NODES in " ".join(printed)
 
 
-def test_a_grid_names_the_period_of_energy_too(cli):
+def test_a_grid_says_that_empty_nodes_draw_no_power_too(cli):
     Path("jobs.csv").write_text("job,submit_s,run_s,cpu\na,0,3600,4\nb,4000,3600,4\n")
     Path("nodes.csv").write_text("name,cpu,speed,idle_watts,max_watts\nslow,8,1,100,180\nquick,4,2,100,200\n")
     Path("grid.yaml").write_text(
-        "name: grid\nprimary: [energy]\nfocus: [mine]\nseed: 1\n"
+        "name: grid\nprimary: [energy]\nfocus: [mine]\nbaseline: {policy: default}\nseed: 1\n"
         f"axes: {{policy: {{default: {{}}, mine: {score_file('nodes.speed(pod)')}}}, load: [0.5, 1]}}\n"
         "trace: {jobs: jobs.csv, nodes: nodes.csv, edit: {load: '${load}'}}"
     )
     comparison = ksched.compare(ksched.run_experiment("grid.yaml", "out", **QUIET).results)
-    assert str(comparison.answer).startswith("Over both settings, mine has 13% lower energy")
-    assert "own last job has ended" in str(comparison.answer)
-    assert "own last job has ended" in main_table(comparison)
+    assert str(comparison.answer).startswith("mine has 29% lower energy than default over both settings")
+    assert EMPTY_NODES in str(comparison.answer)
+    assert EMPTY_NODES in main_table(comparison)
 
 
 def test_no_loss_is_denied_beside_an_outage():

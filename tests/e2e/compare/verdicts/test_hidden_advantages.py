@@ -42,9 +42,9 @@ class Same:
     ("expected", "keys"),
     [
         ("job_wait_mean", {"run_s": 2000}),
-        ("nodes_in_use_mean", {}),
+        ("node_hours_in_use", {}),
         ("idle_final", {"replay": {"mode": "inflate", "resource": "cpu"}}),
-        ("cost_provisioned", {"run_s": 2000, "autoscaling": GROUPS}),
+        ("total_cost_provisioned", {"run_s": 2000, "autoscaling": GROUPS}),
     ],
 )
 def test_the_workload_chooses_the_question_and_an_equal_policy_gets_no_verdict(expected, keys):

@@ -23,7 +23,7 @@ class Choosy(Greedy):
 """
 
 
-def test_a_smaller_volume_is_the_trade_off_of_more_completed_jobs(cli, tmp_path, monkeypatch):
+def test_a_smaller_volume_is_named_beside_more_completed_jobs(cli, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "jobs.csv").write_text(JOBS)
     (tmp_path / "nodes.csv").write_text("name,cpu\nn,4\n")
@@ -33,7 +33,7 @@ def test_a_smaller_volume_is_the_trade_off_of_more_completed_jobs(cli, tmp_path,
     done = cli("compare", "jobs.csv", "--nodes", "nodes.csv", "--metric", "completed_jobs", *roles, *quick)
     summary = " ".join(done.out.split())
     assert "Choosy has 2 more completed jobs than Greedy" in summary
-    assert "Trade-off: Choosy did less work than Greedy (31.0% vs 69.0%" in summary  # 180 and 400 of 580 core-seconds
+    assert "However, Choosy did less work than Greedy (31.0% vs 69.0%" in summary  # 180 and 400 of 580 core-seconds
 
     comparison = ksched.compare(ksched.open_results("out"))
     (workload,) = comparison.workloads

@@ -54,8 +54,8 @@ def test_a_score_cannot_win_by_ignoring_a_preference(kind, policy, studies, may_
     policies = {"default": {}, "mine": policy}
     result = ksched.evaluate(policies, with_preference(kind), primary=[NODES], studies=studies, **QUIET)
     difference = result.answer.findings[0].result
-    assert difference.value == pytest.approx(1)
-    assert difference.other_value > 1.5
+    assert difference.value == pytest.approx(270 / 3600)  # one node, until the last job ends
+    assert difference.other_value > 1.5 * difference.value
     assert difference.is_comparable == may_win
     assert ("sets that limit" in " ".join(str(result.answer).split())) != may_win
 

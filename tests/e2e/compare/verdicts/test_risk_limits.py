@@ -149,7 +149,7 @@ def test_a_sweep_names_the_best_safe_ratio(cli, tmp_path, monkeypatch):
     answer = ksched.compare(ksched.open_results("out")).answer
     assert [policy[-1] for policy in answer.policies] == ["2"]
     assert [bar.policy[-1] for bar in answer.bars] == ["4"]
-    assert answer.findings[0].rival.other == "VerticalPodAutoscaler"
+    assert answer.matchups[-1].result.other == "VerticalPodAutoscaler"
     assert ">limit<" in next(tmp_path.glob("out/**/*trade_off*.svg")).read_text(encoding="utf-8")
 
 
