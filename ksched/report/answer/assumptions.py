@@ -106,7 +106,7 @@ def idle_power(comparison: Comparison, rows: Sequence[MetricColumn]) -> IdlePowe
 
 
 def _late_share(comparison: Comparison, column: MetricColumn) -> float:
-    if comparison.metrics[column.metric].covers == "jobs":
+    if comparison.metrics[column.metric].covers == "jobs" or comparison.question.topic is TRAFFIC:
         return 0.0
     tables = [comparison.tables(run) for run in _first_runs(comparison)]
     share = max((timeline_of(one).late_share for one in tables if measured_time(one).is_open), default=0.0)
