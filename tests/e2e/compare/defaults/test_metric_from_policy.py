@@ -66,7 +66,9 @@ CASES = {
 def test_inputs_choose_the_metric_and_the_rival(study, case):
     jobs, nodes, method, options, metric, rival = CASES[case]
     summary, *chosen = study(jobs, nodes, method, *options)
-    added = ["default", rival] if "--baseline" in options else [rival]
+    # Energy has the baseline MostAllocated.
+    has_other_baseline = "--baseline" in options or metric in ("energy", "job_energy", "carbon", "energy_price")
+    added = ["default", rival] if has_other_baseline else [rival]
     if case == "workflow":
         added.insert(0, "heft")
     assert chosen[0] == metric and chosen[1][: len(added)] == added

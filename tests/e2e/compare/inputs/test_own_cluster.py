@@ -183,11 +183,12 @@ def test_own_dates_move_only_on_request(route):
     [
         ("carbon", 50, "job_carbon", 0.4 * 0.05),
         ("CO2 (kg/kWh)", 0.05, "job_carbon", 0.4 * 0.05),
-        ("electricity_price", 0.25, "energy_price", (0.4 + 0.3) * 0.25),
-        ("price (EUR/MWh)", 250, "energy_price", (0.4 + 0.3) * 0.25),
+        ("electricity_price", 0.25, "energy_price", (0.4 + 0.2) * 0.25),
+        ("price (EUR/MWh)", 250, "energy_price", (0.4 + 0.2) * 0.25),
     ],
 )
 def test_a_node_column_is_a_constant_signal(given, header, value, metric, expected):
+    """The jobs add 0.4 kWh, and keep the node on at 100 W for two hours."""
     summary = evaluate(given, nodes=NODES[:1].assign(**{header: value})).summary(metric)
     assert summary.iloc[0, 0] == pytest.approx(expected)
 
