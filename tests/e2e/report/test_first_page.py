@@ -178,8 +178,8 @@ def test_an_unused_node_is_blank():
 
 def test_a_trade_off_has_the_first_two_primary_metrics_or_those_that_are_asked_for():
     result = ksched.evaluate(PAIR, jobs(), nodes=nodes(), primary=["nodes_in_use_mean", "makespan"], **QUIET)
-    assert result.plot("trade_off").title == "Node-hours in use against makespan"
-    assert result.plot("trade_off", y="makespan").title == "Makespan against node-hours in use"
+    assert result.plot("trade_off").title == "Node-hours against makespan"
+    assert result.plot("trade_off", y="makespan").title == "Makespan against node-hours"
     figure = result.plot("trade_off", x="imbalance_mean.cpu", y="nodes_used")
     means = result.summary(["imbalance_mean.cpu", "nodes_used"])
     assert data_of(figure)[["cost", "value"]].to_numpy() == pytest.approx(means.to_numpy(), rel=1e-4)
@@ -225,7 +225,8 @@ def test_the_paper_gets_one_table_with_a_neutral_caption_and_intervals(study):
     rows = study.frame.query("metric == 'imbalance_mean' and part == 'cpu'").dropna(subset="typical_lo")
     printed = re.findall(r"\{([-+\d.]+) to ([-+\d.]+) pp\}", table.replace("$-$", "-"))
     expected = rows[["typical_lo", "typical_hi"]].to_numpy()
-    assert len(printed) and np.sort(np.float64(printed), axis=0) == pytest.approx(np.sort(expected, axis=0), rel=0.05)
+    rounded = pytest.approx(np.sort(expected, axis=0), rel=0.05, abs=0.005)  # two digits, and at most two decimals
+    assert len(printed) and np.sort(np.float64(printed), axis=0) == rounded
 
 
 @pytest.mark.needs("pdflatex")

@@ -121,7 +121,7 @@ def test_the_code_of_a_user_is_never_cached(directory):
     shipped = all_metrics()
     for value in (1.0, 2.0):
         wait = replace(shipped["job_wait_mean"], function=lambda run, value=value: value)
-        nodes = replace(shipped["nodes_in_use_mean"], bound=Bound("mine", wait.function))
+        nodes = replace(shipped["node_hours_in_use"], bound=Bound("mine", wait.function))
         store = Measurements(ksched.open_results(directory))
         comparison = ksched.compare(store.results, metrics=[wait, nodes])
         assert set(comparison.pairs.query("metric == 'job_wait_mean'")["value"]) == {value}

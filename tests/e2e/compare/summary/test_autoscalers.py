@@ -44,8 +44,9 @@ class OneNode:
 def test_own_nodes_cost_nothing(bought):
     result = evaluate(jobs_of([0, 100, 200], 50), cloud(bought, 1, trace_nodes=True))
     assert result.answer.column.metric == "total_cost_provisioned"
-    values = result.summary(["cost_provisioned", "nodes_provisioned"])
-    assert values.loc["packed"].tolist() == [2 * bought, 1 + bought]
+    values = result.summary(["total_cost_provisioned", "node_hours_provisioned"])
+    # The own node counts while a job runs, and the bought one for the 250 s in which the autoscaler keeps it.
+    assert (3600 * values.loc["packed"]).tolist() == pytest.approx([2 * 250 * bought, 150 + 250 * bought])
 
 
 @pytest.mark.parametrize(

@@ -38,12 +38,17 @@ def score_file(expression):
 
 
 def test_an_incomparable_change_is_no_trade_off_and_its_mark_says_why(cli):
-    """The default puts the small pod on the large node, so its gang starts late and holds less in the window."""
-    jobs = "job,task,submit_s,run_s,cpu\ng,small,0,600,5\ng,large,0,600,13\n"
-    text = summary(cli, jobs, "name,cpu\nbig,16\nlittle,6\n", "--gangs", "--policy", "MostAllocated")
-    reason = "default breaks the limit on work done in the measured time"
+    """The policy saves a node by never placing the large job."""
+    Path("mine.py").write_text(
+        'class Mine:\n    name = "Mine"\n\n'
+        '    def filter(self, cycle, pod, nodes):\n        return nodes.names == "little"\n'
+    )
+    jobs = "job,submit_s,run_s,cpu\nsmall,0,600,1\nlarge,0,600,16\n"
+    text = summary(cli, jobs, "name,cpu\nbig,16\nlittle,6\n", "--policy", "mine.py", "--metric", "nodes_in_use_mean")
+    reason = "mine did less work than default"
+    assert text.startswith("mine cannot be compared with default")
     assert f"‡ no win: {reason}" in text
-    assert "Trade-off" not in text
+    assert "trade-off" not in text.lower()
     assert reason in Path("out/report/tables/main.tex").read_text()
 
 
@@ -54,7 +59,7 @@ def test_energy_leaves_empty_nodes_out_and_says_so(cli, full_watts, change):
     policy = score_file("nodes.speed(pod)")
     text = summary(cli, "job,submit_s,run_s,cpu\na,0,3600,4\n", nodes, "--policy", policy, "--metric", "energy")
     own_wh = full_watts / 2
-    assert text.startswith(f"mine has {change} energy than default ({own_wh:.0f} Wh against 140 Wh)")
+    assert text.startswith(f"mine has {change} energy than default ({own_wh:.1f} Wh against 140.0 Wh)")
     assert EMPTY_NODES in text
     printed = [line for line in Path("out/report/tables/main.tex").read_text().splitlines() if not line.startswith("%")]
     assert EMPTY_NODES in " ".join(printed)
