@@ -12,6 +12,7 @@ import pytest
 
 import ksched
 from ksched.report import all_metrics, write_report
+from ksched.report.analysis.difference import MetricColumn
 from ksched.report.answer.differences import bound_of
 from ksched.report.data import measurements
 from ksched.report.data.measurements import FILE, Measurements, kept, was_measured
@@ -121,11 +122,11 @@ def test_the_code_of_a_user_is_never_cached(directory):
     shipped = all_metrics()
     for value in (1.0, 2.0):
         wait = replace(shipped["job_wait_mean"], function=lambda run, value=value: value)
-        nodes = replace(shipped["node_hours_in_use"], bound=Bound("mine", wait.function))
+        nodes = replace(shipped["nodes_in_use_mean"], bound=Bound("mine", wait.function))
         store = Measurements(ksched.open_results(directory))
         comparison = ksched.compare(store.results, metrics=[wait, nodes])
         assert set(comparison.pairs.query("metric == 'job_wait_mean'")["value"]) == {value}
-        assert bound_of(comparison, comparison.workloads[0], comparison.answer.column) == value
+        assert bound_of(comparison, comparison.workloads[0], MetricColumn(nodes.name, "", "")) == value
         store.save()
 
 

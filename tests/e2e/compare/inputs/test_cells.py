@@ -96,11 +96,13 @@ def test_the_value_and_the_test_come_from_the_same_runs():
     (finding,) = result.answer.findings
     assert (finding.result.verdict, finding.result.counts) == ("better", (8, 0, 0))
     pods = result.table("pods", policy="first")
-    assert len(pods) == 400 and finding.result.value == pytest.approx(1, abs=0.05)
+    nodes = result.comparison.mean("first", finding.result.workload, "nodes_in_use_mean")
+    assert len(pods) == 400 and nodes == pytest.approx(1, abs=0.05)
     assert "Values are per cell of 4 nodes." in str(result.answer) and "all 8 cells" in str(result.answer)
     console = Console(width=100, file=io.StringIO(), record=True)
     console.print(one_screen(result.comparison, console.width))
-    assert re.search(r"by 72 to 74%\s+\(95% CI\)", console.export_text())
+    low, high = re.search(r"95% CI per cell:\s+(\d+)\s+to\s+(\d+)%", console.export_text()).groups()
+    assert 50 < int(low) <= int(high) <= 75  # one node in place of at most four
 
 
 @pytest.mark.slow

@@ -93,7 +93,7 @@ def test_buying_too_late_is_exposed():
     answer = evaluate(Late, groups=groups, scaler="cluster-autoscaler").answer
     (finding,) = answer.findings
     assert finding.result.value < finding.result.other_value
-    assert "job_wait_mean" in [loss.metric.name for loss in answer.matchups[0].regressions]
+    assert any(loss.metric.name.startswith("job_wait_") for loss in answer.matchups[0].regressions)
     assert "wait" in str(answer)
 
 

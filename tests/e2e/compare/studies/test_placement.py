@@ -207,7 +207,7 @@ def test_a_policy_that_makes_jobs_wait_does_not_lower_the_bound():
     comparisons = [
         evaluate({"first": "FirstFit", **more}, machines(60)).comparison for more in ({}, {"held": Throttle})
     ]
-    alone, beside = (bounds_of(each, each.workloads[0])["nodes_in_use_mean"] for each in comparisons)
+    alone, beside = (bounds_of(each, each.workloads[0])["node_hours_in_use"] for each in comparisons)
     assert alone == beside > 1
 
 

@@ -73,9 +73,10 @@ def test_the_answer_of_the_quickstart_fits_in_twenty_lines(cli):
     assert done.code == 0, done.err
     lines = done.out.splitlines()
     assert lines[0].startswith("best-fit is better than default")
-    assert (
-        len(done.out.partition("\n\n")[0].split()) <= 80 and done.out.count("free-memory") == 1
-    )  # in the header of the only table
+    lead, _, rest = done.out.partition("\n\n")
+    assert len(lead.split()) <= 80
+    # The rival has a line, and a column in the only table.
+    assert lead.count("free-memory") == rest.count("free-memory") == 1
     *answer, figures, path = lines
     assert "ksched report " in figures
     assert len(lines) <= 20 and max(map(len, answer)) <= 80 and path.startswith("report: ")
