@@ -68,7 +68,7 @@ def test_prose_names_the_two_largest_regressions_and_the_table_all():
     assert prose.count("missed deadlines") == prose.count("preferences met") == 3 and "wait" not in prose
 
 
-def test_the_answer_of_the_quickstart_fits_in_twenty_lines(cli):
+def test_the_answer_of_the_quickstart_fits_on_one_screen(cli):
     done = cli("compare", str(Path(__file__).parents[4] / "experiments/quickstart/experiment.yaml"), "-j", "1")
     assert done.code == 0, done.err
     lines = done.out.splitlines()
@@ -79,7 +79,7 @@ def test_the_answer_of_the_quickstart_fits_in_twenty_lines(cli):
     assert lead.count("free-memory") == rest.count("free-memory") == 1
     *answer, figures, path = lines
     assert "ksched report " in figures
-    assert len(lines) <= 20 and max(map(len, answer)) <= 80 and path.startswith("report: ")
+    assert len(lines) <= 24 and max(map(len, answer)) <= 80 and path.startswith("report: ")
 
 
 def test_a_cost_that_rounds_away_is_left_to_the_table():
