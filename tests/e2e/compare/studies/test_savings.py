@@ -288,7 +288,7 @@ def test_the_pools_of_an_autoscaler_are_its_groups_even_if_one_stays_empty(kind)
 def test_an_autoscaler_that_had_no_time_to_remove_a_node_is_named():
     jobs = JOBS.assign(submit=[0, 0, 300], run=[400, 400, 1])
     answer = ksched.evaluate(SIZES, jobs, nodes=NODES, prices=PRICES, autoscaling={"recorded": True}, **QUIET).answer
-    assert "The autoscaler removed no node in the 6.67 min that the result covers" in str(answer)
+    assert "The autoscaler removed no node in the 6.67 min that were replayed" in str(answer)
 
 
 def test_a_policy_that_is_the_baseline_gets_a_warning(history, cli):
