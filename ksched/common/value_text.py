@@ -14,9 +14,11 @@ _SIZES = ((2**40, "TiB"), (2**30, "GiB"), (2**20, "MiB"), (2**10, "KiB"), (1, "b
 
 
 def amount_text(kind: str, value: float) -> str:
-    """Write millicores, bytes, GPUs or seconds with their unit."""
+    """Write millicores, bytes, GPUs, seconds or watts with their unit."""
     if kind == "duration":
         return duration_text(value * _US_PER_S)
+    if kind == "power":
+        return f"{number_text(value)} W"
     if kind == "memory":
         size, unit = next((step for step in _SIZES if value >= step[0]), _SIZES[-1])
         return f"{number_text(value / size)} {unit}"

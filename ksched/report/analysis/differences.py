@@ -42,9 +42,10 @@ class Differences:
 
     def is_primary(self, key: Key) -> bool:
         """Return whether a metric is tested, itself or through its total."""
-        return self._tested_key(key) in self._primary
+        return self.tested_key(key) in self._primary
 
-    def _tested_key(self, key: Key) -> Key:
+    def tested_key(self, key: Key) -> Key:
+        """Return the key that decides for a metric: that of its total, if it has one."""
         return self.totals.get(key[0], key[0]), key[1]
 
     def of(self, sides: Sides, workload: str, key: Key, choices: tuple[Sides, ...] = ()) -> Difference | None:
@@ -62,7 +63,7 @@ class Differences:
     def _difference(self, estimate: Estimate, choices: tuple[Sides, ...]) -> Difference:
         sides = (estimate.policy, estimate.other)
         key = (estimate.metric.name, estimate.part)
-        tested = self.estimator.estimate(sides, estimate.workload, self._tested_key(key)) or estimate
+        tested = self.estimator.estimate(sides, estimate.workload, self.tested_key(key)) or estimate
         family = self._family(tested, choices) if self.is_primary(key) else None
         cells = tuple(self.of(sides, cell.workload, key, choices) for cell in estimate.cells)
         fields: dict[str, Any] = vars(estimate) | {"cells": cells}

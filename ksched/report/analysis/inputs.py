@@ -69,8 +69,8 @@ def account_for_inputs(comparison: Comparison, metrics: Collection[str], power: 
 
 def _unused(comparison: Comparison, readings: Sequence[Reading]) -> tuple[UnusedColumn, ...]:
     runs = comparison.results.finished
-    # Nothing records what an external scheduler reads.
-    if not runs or any("inputs_used" not in run.facts for run in runs):
+    # Nothing records what an external scheduler reads, or what a run that failed would have read.
+    if not runs or comparison.results.failed or any("inputs_used" not in run.facts for run in runs):
         return ()
     used = {(table, name) for run in runs for table, names in run.facts["inputs_used"].items() for name in names}
     named = set(_names_in(runs[0].experiment))

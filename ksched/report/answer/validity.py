@@ -231,7 +231,7 @@ def _without_values(comparison: Comparison) -> list[str]:
     """Name the declared metrics that no run has, where others answer the question."""
     if not (comparison.declared and comparison.primary):
         return []
-    chosen = map(comparison._differences._tested_key, keys_of(chosen_metrics(comparison.results)))
+    chosen = map(comparison._differences.tested_key, keys_of(chosen_metrics(comparison.results)))
     if keys_of(comparison.question.metrics) == list(chosen):
         return []
     answered = {name for key in comparison.primary for name in (key[0], ".".join(key))}

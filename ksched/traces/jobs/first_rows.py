@@ -14,6 +14,7 @@ from ksched.common.csv_files import column_key
 from ksched.common.readings import FIRST_ROWS, ColumnReading, Reading, TableKind
 from ksched.common.value_text import amount_text, date_text, duration_text, number_text
 from ksched.traces.build import US_PER_S
+from ksched.traces.jobs.job_power import watts_of
 from ksched.traces.jobs.job_rows import REQUESTS, JobRows
 from ksched.traces.rows import TableRows
 from ksched.traces.table_reader.cells import amounts, resource_columns
@@ -54,6 +55,8 @@ def job_reading(jobs: JobRows, own: Collection[str], assumed: Mapping[str, str],
             values[name] = _times(jobs, name)
         elif name == "run":
             values[name] = _amounts(kind, np.where(jobs.has_run, jobs.run, np.nan)[:FIRST_ROWS] / US_PER_S)
+        elif kind == "power":
+            values[name] = _amounts(kind, watts_of(head, taken))
         elif kind in ("cpu", "memory", "gpu", "duration"):
             read = jobs.measures.get(name, getattr(jobs, _OF_JOBS.get(name, name), None))
             read = amounts(head, taken)[0] if read is None else read[:FIRST_ROWS]
@@ -163,5 +166,5 @@ def _times(jobs: JobRows, name: str) -> list[str]:
 
 
 def _amounts(kind: str, values: Any) -> list[str]:
-    """Write millicores, bytes, GPUs or seconds with their unit."""
+    """Write millicores, bytes, GPUs, seconds or watts with their unit."""
     return ["" if np.isnan(value) else amount_text(kind, value) for value in np.asarray(values, dtype=np.float64)]

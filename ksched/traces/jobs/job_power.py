@@ -44,11 +44,14 @@ def _has_unit(rows: TableRows, column: Taken) -> bool:
     return column.unit is not None or bool(matches(rows.text(column.column).drop_null(), WATTS_SUFFIX).all())
 
 
-def _watts(rows: TableRows, column: Taken) -> Array:
+def watts_of(rows: TableRows, column: Taken) -> Array:
     """Read the watts of each row; NaN for an empty cell."""
     if not _has_unit(rows, column):
         problem = f"column {column.column}: the unit of the power is unknown"
         raise InputError(problem, where=rows.where, hint=column.unit_hint("W", "kW"))
+    if has_term(column.column, "per") and any(has_term(column.column, term) for term in ("cpu", "core", "gpu")):
+        problem = f"column {column.column} is per core or GPU, but the power of a pod or a row is needed"
+        raise InputError(problem, where=rows.where, hint="multiply it by the requests, in a column power_per_pod_w")
     try:
         watts = in_watts(rows, column)
         rows.refuse(watts < 0, column.column, "is negative")
@@ -62,7 +65,7 @@ def join_power(rows: TableRows, taken: Mapping[str, Taken], joined: JoinedRows, 
     column = taken.get("power")
     if column is None:
         return
-    values = _watts(rows, column)
+    values = watts_of(rows, column)
     unit: str | None = "w"
     if not matches(rows.text(column.column), WATTS_SUFFIX).any():  # `column()` gives it in the header's unit
         values = rows.numbers(column.column)
@@ -79,7 +82,7 @@ def with_power(pods: pa.Table, jobs: JobRows) -> pa.Table:
     column = jobs.taken.get("power")
     if column is None:
         return pods
-    watts = _watts(jobs.rows, column)
+    watts = watts_of(jobs.rows, column)
     if np.isnan(watts).all():
         return pods
     if np.isnan(watts).any():

@@ -17,7 +17,7 @@ from ksched.traces.rows import Array, TableRows, matches
 from ksched.traces.signals import headers
 from ksched.traces.signals.time_zones import StatedZone, is_standard_time, stated_zone
 from ksched.traces.table_reader.cells import Clock
-from ksched.traces.table_reader.usual_columns import Taken
+from ksched.traces.table_reader.usual_columns import Taken, ask_about_factor
 from ksched.traces.table_reader.vocabulary import Meaning
 from ksched.units import US_PER_HOUR
 
@@ -273,6 +273,7 @@ def _read(rows: TableRows, header: str, time_format: str | None, zone: str | Non
     taken = Taken(_TIME, header, units[0] if units else None, has_options=False)
     if len(units) > 1 and not matches(rows.text(header), rf"{_DATE}|{_CLOCK}").any():
         raise InputError(f"column {header} states several units", where=rows.where, hint=taken.unit_hint(*units))
+    ask_about_factor(rows, taken)
     clock = Clock(time_format, zone)
     first_us, is_present = clock.read(rows, taken)
     if not is_present.all():

@@ -13,6 +13,8 @@ _NUMBER = r"(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?"
 _UNIT = re.compile(rf"(?:(?P<times>{_NUMBER})(?:\s*/\s*(?P<over>{_NUMBER}))?)?[\s*]*(?P<word>.*)", re.DOTALL)
 _SLOTS = re.compile(r"[(\[](\d+(?:\.\d+)?)[ _-]?([a-z]+)[ _]slots?[)\]]")
 """Without the word, ``time (15 min)`` may as well have minutes in steps of 15."""
+_LONGEST_SYMBOL = 2
+_COUNTED = re.compile(r"(?<![a-z\d.])x?(\d+(?:\.\d+)?)[ -]?([a-z]+)")
 
 
 def split_factor(unit: str | None) -> tuple[float, str]:
@@ -48,6 +50,16 @@ def slots_in_header(header: str) -> str | None:
     return found[1] + found[2]
 
 
+def factor_in_header(header: str, kind: str) -> str | None:
+    """Return the unit with a factor that a header such as ``time (5 min)`` may mean; None if it leaves no doubt."""
+    if slots_in_header(header):
+        return None
+    for number, word in _COUNTED.findall(header.casefold()):
+        if word in UNITS.get(kind, ()) and float(number) not in (0, 1):
+            return f"{number}{word}"
+    return None
+
+
 def checked_unit(meaning: Meaning, text: str) -> str:
     """Return the unit of an option in lower case, without spaces.
 
@@ -77,7 +89,7 @@ def _correction(unit: str, word: str, words: Collection[str]) -> str:
         return "it has none"
     if "" in words:
         return "give a factor above 0, such as 0.001 or 1/2400"
-    # A suggestion must keep the factor, or following it would change every value.
-    if word not in words and (guess := nearest(word, words)):
+    # A suggestion must keep the size, so it keeps the factor, and takes no prefix for a slip: MW is not W.
+    if word not in words and len(word) > _LONGEST_SYMBOL and (guess := nearest(word, words)):
         return f"did you mean {unit.removesuffix(word)}{guess}?"
     return f"known: {', '.join(words)}; a factor above 0 may precede one"

@@ -13,13 +13,15 @@ from functools import cache, lru_cache, partial
 from itertools import product
 from operator import itemgetter
 
+import numpy as np
+
 from ksched.common.csv_files import KNOWN_HEADERS, column_key
 from ksched.common.nouns import did_you_mean
 from ksched.common.open_questions import Remedy, followed_by
 from ksched.common.shell import quoted
 from ksched.errors import InputError
 from ksched.traces.rows import TableRows, matches
-from ksched.traces.table_reader.factors import checked_unit, slots_in_header, split_factor
+from ksched.traces.table_reader.factors import checked_unit, factor_in_header, slots_in_header, split_factor
 from ksched.traces.table_reader.header_words import Match, match_phrases, words_of
 from ksched.traces.table_reader.priorities import is_priority
 from ksched.traces.table_reader.vocabulary import (
@@ -233,6 +235,8 @@ def assign(
             if known[name] not in FOUND_BY_CONTEXT:  # a pod may be its own service, and a request its own limit
                 free.pop(column_key(column), None)
             taken[name] = Taken(known[name], column, stated_unit(known[name], column))
+            if name not in units:
+                ask_about_factor(rows, taken[name])
     for find, (name, meaning) in product(_FINDERS, known.items()):
         if meaning in FOUND_BY_CONTEXT or name in columns or name in taken:
             continue
@@ -259,6 +263,21 @@ def assign(
         if name in taken:
             taken[name] = Taken(known[name], taken[name].column, unit)
     return taken
+
+
+def ask_about_factor(rows: TableRows, taken: Taken) -> None:
+    """Refuse bare numbers under a header such as ``time (5 min)``. They may count slots, or minutes in steps of 5."""
+    unit = factor_in_header(taken.column, taken.meaning.kind)
+    if unit is None or not matches(rows.text(taken.column).drop_null(), r"^[\d.,]+$").all():
+        return
+    factor, word = split_factor(unit)
+    numbers = np.unique(np.nan_to_num(rows.numbers(taken.column)))
+    if factor > 1 and len(numbers) > 2 and not (numbers % factor).any():  # they show the steps
+        return
+    problem = f"column {taken.column}: its numbers may count {unit} or {word}"
+    # Without options, only a header can state the slots.
+    counted = unit if taken.has_options else f"{unit} slots"
+    raise InputError(problem, where=rows.where, hint=taken.unit_hint(counted, word))
 
 
 def _has_models(rows: TableRows, key: str, meaning: Meaning) -> bool:

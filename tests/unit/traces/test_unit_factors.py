@@ -99,7 +99,27 @@ def test_a_header_may_count_slots():
     assert values(trace.table("signals"), "times") == [[0, 900e6, 1800e6]]
 
 
-def test_a_suggestion_keeps_the_factor():
+@pytest.mark.parametrize(
+    ("meaning", "header", "choice"),
+    [("run", "run (5 min)", "5min or min"), ("memory", "mem_512mib", "512mib or mib"), ("power", "x0.5 kW", "0.5kw")],
+)
+def test_a_factor_in_a_header_is_not_dropped(meaning, header, choice):
+    jobs = JOBS.assign(**{header: [5, 10]})
+    with pytest.raises(InputError, match=f"--unit {meaning}={choice}"):
+        from_jobs(jobs, columns={meaning: header})
+    assert from_jobs(jobs, columns={meaning: header}, units={meaning: choice.split()[0]}).pods.num_rows == 2
+
+
+def test_the_times_of_signals_are_minutes_only_if_they_show_their_steps():
+    carbon = pd.DataFrame({"time (15 min)": [0, 15, 30], "carbon": [100, 200, 300]})
+    assert values(from_jobs(JOBS, NODES, signals=carbon).table("signals"), "times") == [[0, 900e6, 1800e6]]
+    with pytest.raises(InputError, match=r"'time \(15min slots\)' or 'time \(min\)'"):
+        from_jobs(JOBS, NODES, signals=carbon.assign(**{"time (15 min)": [0, 1, 15]}))
+
+
+def test_a_suggestion_keeps_the_size():
+    with pytest.raises(InputError, match="known: "):
+        from_jobs(JOBS.assign(power=1), units={"power": "MW"})
     with pytest.raises(InputError, match=r"did you mean 5minutes\?"):
         from_jobs(JOBS, units={"submit": "5minuts"})
 

@@ -42,7 +42,7 @@ def _question(given: Experiment, header: str) -> InputError:
     as_speeds = _setting(given, f"--column {quoted(f'nodes.mips={header}')}", "node_columns", {"mips": header})
     ignored = _setting(given, f"--drop-column {quoted(f'nodes.{header}')}", "drop_columns", [f"nodes.{header}"])
     problem = f"the nodes differ in {header}, but the jobs have run times. Does a job end sooner on a faster node?"
-    if_so = f"if so, read the node table with {as_speeds} and the run times hold on the slowest node"
+    if_so = f"if so, import the tables with {as_speeds} and the run times hold on the slowest node"
     return InputError(problem, hint=f"{if_so}; if not, with {ignored}")
 
 

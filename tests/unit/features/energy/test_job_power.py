@@ -56,6 +56,18 @@ def test_the_pods_of_a_row_share_its_power(header, watts):
     assert watts_of([{"submit_s": 0, "run_s": 60, "cpu": 1, "pods": 3, header: 300}]) == [watts] * 3
 
 
+@pytest.mark.parametrize("header", ["power_per_core_w", "wattsPerGpu_w"])
+def test_a_power_per_core_is_not_taken_for_that_of_a_pod(header):
+    with pytest.raises(InputError, match="is per core or GPU"):
+        watts_of(JOBS.rename(columns={"power_kw": header}), columns={"power": header})
+
+
+def test_the_import_shows_the_power_in_watts():
+    readings = from_jobs(JOBS, NODE).manifest.readings
+    (power,) = (column for reading in readings for column in reading.columns if column.meaning == "power")
+    assert power.values == ("6,000 W", "4,000 W")
+
+
 def test_containers_are_summed_and_samples_averaged():
     samples = {"time_s": [0, 60, 0, 60], "container": ["x", "x", "y", "y"], "power_kw": [1, 3, 0.5, 0.5]}
     assert watts_of(pd.DataFrame(samples | {"pod": "web", "cpu": 1})) == [2500]
