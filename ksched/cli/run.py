@@ -114,8 +114,8 @@ Metrics = Annotated[
     typer.Option(
         metavar="NAME",
         help="For a trace: the metric to test, such as job_wait_p99, imbalance_mean.cpu or mine.py:function. May be "
-        "repeated; the first makes the headline.",
-        show_default="mean job wait; if nearly no job waits, the nodes in use by price, size or number; the idle "
+        "repeated; the first decides who wins.",
+        show_default="mean job wait; if nearly no job waits, the node-hours in use, by price, size or number; the idle "
         "capacity of a filled cluster",
     ),
 ]
@@ -151,7 +151,7 @@ Baseline = Annotated[
     typer.Option(
         metavar="NAME",
         help="For a trace: the policy to compare with, such as the profile that your cluster runs.",
-        show_default="the default profile; MostAllocated if a job table's primary metric is nodes in use",
+        show_default="the default profile; MostAllocated if a job table's primary metric is nodes in use or energy",
     ),
 ]
 Calls = Annotated[

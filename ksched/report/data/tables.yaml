@@ -336,10 +336,10 @@ report:
       why_incomparable: [string, "The reason, if `comparable` is false."]
 
   overall:
-    row: "One row per comparison in the summary of a grid: two policies' means over all workloads. Empty for one workload."
+    row: "One row per opponent in the summary of a grid: two policies' means over all workloads. Empty for one workload."
     columns:
       policy: [string, "The policy that the summary is about."]
-      other: [string, "The baseline, or the strongest rival."]
+      other: [string, "The baseline, the default profile, or the best rival."]
       metric: [string, "The primary metric."]
       part: [string, "Its resource or reason; empty for a metric without parts."]
       value: [number, "The policy's mean over the workloads.", of the metric]
@@ -508,21 +508,21 @@ report:
       replaced: [number, "The pods that the plugin had evicted, as a share of the new ones."]
 
   sparse_nodes:
-    row: "One row per policy and group of pods, if the primary metric is nodes in use."
+    row: "One row per policy and group of pods, if the primary metric is the nodes in use, or their hours."
     columns:
       workload: [string, "The values of the axes that are not compared, except the seed."]
       policy: [string, "The values of the compared axes."]
       by: [string, "size or lifetime. The groups of each sum to the same total."]
       group: [string, "The pods' dominant share of their node, or their time on it."]
-      nodes: [number, "Mean number of nodes in use with under 25% of each resource requested, as far as these pods keep
-        them. The pods of a node share its time equally.", nodes]
+      hours: [number, "The hours in which nodes are in use with under 25% of each resource requested, as far as these pods
+        keep them. The pods of a node share its time equally.", node-hours]
 
   bounds:
     row: "One row per policy and metric that has a lower bound."
     columns:
       workload: [string, "The values of the axes that are not compared, except the seed."]
       policy: [string, "The values of the compared axes."]
-      metric: [string, "Such as job_completion_mean, makespan, nodes_in_use_mean or cost_provisioned."]
+      metric: [string, "Such as job_completion_mean, makespan, node_hours_in_use or cost_provisioned."]
       value: [number, "The policy's value.", "that of the metric"]
       bound: [number, "The value that no policy can beat with the same work.", "that of the metric"]
       gap_closed: [number, "The share of the baseline's distance to the bound that the policy closes.", up to 1]
