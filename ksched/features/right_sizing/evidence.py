@@ -156,7 +156,7 @@ class Evidence:
                 yield objection("oom-killed", "usage capped by an OOM kill", name, MEMORY)
             for resource, limit in amounts(container.resources.limits).items():
                 if (name, resource) in observed and observed[name, resource].sustained >= _NEAR_LIMIT * limit > 0:
-                    yield objection("capped", f"usage capped by the limit of {resource}", name, resource)
+                    yield objection("capped", f"it reached its {resource} limit, and may need more", name, resource)
 
     @cached_property
     def _coverage(self) -> SampleCoverage:

@@ -248,7 +248,7 @@ class Safeguards:
                 text = f"a LimitRange raises {resource} from {rounded_up(resource, amount)}"
                 objections.append(Objection("limit-range", Effect.NOTE, text, name, resource))
             if 0 < limit < amount:
-                text = f"the limit caps {resource}, which would be {rounded_up(resource, amount)}"
+                text = f"its {resource} limit is below the advised {rounded_up(resource, amount)}"
                 objections.append(Objection("above-limit", Effect.NOTE, text, name, resource))
         return SizingDecision(within_limits(spec, sizes), objections)
 

@@ -57,11 +57,11 @@ def against_patch(trace: Trace, template: Template, sizes: Sizes) -> Iterator[Ob
     """Yield the objections to a patch as a whole."""
     owner = template.owner
     if not owner.kind:
-        yield Objection("unknown-kind", Effect.NO_PATCH, "no patch, since the trace does not name its kind")
+        yield Objection("unknown-kind", Effect.NO_PATCH, "a patch needs its kind, such as Deployment")
     elif owner.kind not in PATCHED_KINDS:
         yield Objection("other-kind", Effect.NO_PATCH, f"no patch for a {owner.kind}")
     elif dns_subdomain(owner.name) or not template.names_containers:
-        yield Objection("unnamed", Effect.NO_PATCH, "no patch, since the trace lacks its real name or its containers")
+        yield Objection("unnamed", Effect.NO_PATCH, "a patch needs its real name and its containers' names")
     elif objection := _against_rollout(trace, template):
         yield objection
     if template.workload is not None:
