@@ -115,8 +115,8 @@ Metrics = Annotated[
         metavar="NAME",
         help="For a trace: the metric to test, such as job_wait_p99, imbalance_mean.cpu or mine.py:function. May be "
         "repeated; the first decides who wins.",
-        show_default="mean job wait; if nearly no job waits, the node-hours in use, by price, size or number; the idle "
-        "capacity of a filled cluster",
+        show_default="what suits the policy and the trace: carbon, energy, missed deadlines or JCT if the policy reads "
+        "their inputs; otherwise usually mean job wait, or node-hours if nearly no job waits",
     ),
 ]
 Loads = Annotated[
