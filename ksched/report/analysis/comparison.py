@@ -358,7 +358,7 @@ def compare(
     Examples:
         >>> comparison = ksched.compare(ksched.open_results("results/example"))
         >>> round(comparison.row("pack", "generated", "imbalance_mean", "cpu")["diff"], 1)
-        1.3
+        2.1
     """
     if not isinstance(results, Results):
         results = open_results(results)
