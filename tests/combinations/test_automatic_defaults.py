@@ -26,5 +26,7 @@ def test_a_scenario_is_resolved_run_and_answered(tmp_path, seed, defaults):
     resolved = sweep.results.experiment
     assert merge(resolved, keys) == resolved
     comparison = ksched.compare(sweep.results)
-    assert list(comparison.question.metrics) == sweep.results.plan["asks"]
+    asked = sweep.results.plan["asks"]
+    totals = {name: metric.total for name, metric in comparison.metrics.items() if metric.total}
+    assert list(comparison.question.metrics) in (asked, [totals.get(name, name) for name in asked])
     assert not comparison.failed_metrics

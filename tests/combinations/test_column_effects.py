@@ -218,4 +218,4 @@ def test_the_summary_names_a_column_that_cannot_take_effect(name):
     jobs, nodes = WITHOUT_EFFECT[name]
     trace = from_jobs(frame(JOBS | jobs), None if nodes is None else frame(nodes))
     summary = str(ksched.evaluate({"default": {}}, trace, jobs=1))
-    assert f"{name} has no effect" in " ".join(summary.split())
+    assert f"Not used: {name} in " in " ".join(summary.split())
