@@ -195,6 +195,13 @@ def test_a_queue_is_planned_for_its_work_and_shown_as_node_hours():
     assert comparison.answer.assumptions.late_share == 1
 
 
+def test_all_moments_of_a_cluster_that_only_grows_count_alike():
+    jobs = pd.DataFrame({"submit": [0, HOUR, 3 * HOUR], "cpu": 4})
+    comparison = compared("FirstFit", "WorstFit", jobs, nodes=NODES[:2])
+    # One node is half full for an hour, and full for two.
+    assert row(comparison, "imbalance_mean", "cpu")["baseline"] == pytest.approx((25 + 2 * 50) / 3, rel=1e-3)
+
+
 def test_services_cost_nothing_more_while_a_delayed_job_runs():
     jobs = pd.DataFrame({"submit": 0, "run": [None, None, 5 * HOUR], "cpu": 8})
 

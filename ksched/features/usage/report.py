@@ -17,7 +17,7 @@ from ksched.report.charts.curves import time_figures
 from ksched.report.charts.figure import Figure
 from ksched.report.data.column_arrays import columns_of
 from ksched.report.data.counting import Period, durations_us
-from ksched.report.data.measured_time import measured_time, weights_by_load
+from ksched.report.data.measured_time import measured_time, state_weights
 from ksched.report.data.occupancy import exceeds_every_node, has_served_usage, measured_us, usage_states
 from ksched.report.data.results import RunTables, once_a_run
 from ksched.report.data.services import measured_days, nonzero, sum_by_service
@@ -58,7 +58,7 @@ def usage_imbalance(run: RunTables) -> Mapping[str, float]:
     states = usage_states(run.replay)
     means = {}
     for part in _RESOURCES:
-        weights = weights_by_load(run, states["t_us"], states["t_us"], states[f"load_{part}"].to_numpy())
+        weights = state_weights(run, states["t_us"], states["t_us"], states[f"load_{part}"].to_numpy())
         if weights.any():
             means[part] = float(np.average(states[f"imbalance_{part}"], weights=weights))
     # Equal integrals that were summed over different intervals must compare as equal.

@@ -34,7 +34,7 @@ MOSTLY_LATE = 0.5
 _MAX_START_UP_US = US_PER_HOUR
 """If pods that never end arrive over a longer time, that is the growth of a cluster, whose mean has a meaning."""
 _NEGLIGIBLE_SHARE = 0.01
-"""Pods that end, but run for less than this share of the time of those that do not, belong to a start-up."""
+"""Pods that end, but run for less than this share of the time of those that do not, are negligible."""
 _OVERRUN = "counts_overrun"
 _ALWAYS = constant_series(1)
 
@@ -49,7 +49,8 @@ class Timeline(NamedTuple):
         planned: The begin and end of each span of the planned time, in two columns.
         late_share: The share of the work that would be done after the last arrival, if no job waited.
         is_batch: Whether most pods would run mainly after the last arrival.
-        is_start_up: Whether the pods arrive within a short time and never end. Only the state that they reach counts.
+        only_grows: Whether nearly all of the work is that of pods which never end.
+        is_start_up: Whether these also arrive within a short time. Only the state that they reach counts.
     """
 
     first_us: int = 0
@@ -58,6 +59,7 @@ class Timeline(NamedTuple):
     planned: Floats = np.zeros((0, 2))
     late_share: float = 0.0
     is_batch: bool = False
+    only_grows: bool = False
     is_start_up: bool = False
 
 
@@ -178,6 +180,16 @@ def without_lasting_tail(replay: RunTables, intervals: Arrays) -> Arrays:
     return intervals | {"end": np.where(is_lasting, until_us, intervals["end"])}
 
 
+def state_weights(tables: RunTables, times_us: npt.ArrayLike, load_times_us: npt.ArrayLike, loads: Floats) -> Floats:
+    """Weigh each state for a mean of imbalance or fragmentation.
+
+    A load that only grows has no tail to discount, so all of its moments count alike.
+    """
+    if timeline_of(tables).only_grows:
+        loads = np.sign(loads)
+    return weights_by_load(tables, times_us, load_times_us, loads)
+
+
 def weights_by_load(tables: RunTables, times_us: npt.ArrayLike, load_times_us: npt.ArrayLike, loads: Floats) -> Floats:
     """Weigh each state of the cluster, given when it begins, by the load that runs during it.
 
@@ -239,6 +251,8 @@ def _read_timeline(replay: RunTables) -> Timeline:
     requests = {resource: replicas.floats(column, 0.0)[can_run] for resource, column in REQUEST.items()}
     least_us = _least_time_us(replay, requests, ends_us - begins_us)
     runs_mainly_afterwards = spans_us.mean(axis=0) > last_us
+    only_grows = _only_grows(ends_us - begins_us, is_lasting)
+    arrives_at_once = only_grows and bool(np.ptp(begins_us[is_lasting]) <= _MAX_START_UP_US)
     return Timeline(
         first_us,
         last_us,
@@ -246,7 +260,8 @@ def _read_timeline(replay: RunTables) -> Timeline:
         planned=_lengthened(_covered_spans(*spans_us), least_us),
         late_share=_late_share(requests, begins_us, ends_us),
         is_batch=bool(2 * runs_mainly_afterwards.sum() > len(runs_mainly_afterwards)),
-        is_start_up=horizon_us(run) is None and _is_start_up(begins_us, ends_us, is_lasting),
+        only_grows=only_grows,
+        is_start_up=arrives_at_once and horizon_us(run) is None,
     )
 
 
@@ -267,10 +282,9 @@ def _last_end_us(begins_us: Floats, ends_us: Floats, last_us: int) -> float:
     return float(np.fmax.reduce(ends_us[begins_us <= arrival_us], initial=arrival_us))
 
 
-def _is_start_up(begins_us: Floats, ends_us: Floats, is_lasting: Bools) -> bool:
-    if not is_lasting.any() or np.ptp(begins_us[is_lasting]) > _MAX_START_UP_US:
+def _only_grows(lengths_us: Floats, is_lasting: Bools) -> bool:
+    if not is_lasting.any():
         return False
-    lengths_us = ends_us - begins_us
     return bool(lengths_us[~is_lasting].sum() <= _NEGLIGIBLE_SHARE * lengths_us[is_lasting].sum())
 
 

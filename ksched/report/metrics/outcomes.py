@@ -14,7 +14,7 @@ from ksched.common.accounting import states
 from ksched.common.accounting.arrays import Floats, Ints
 from ksched.report.data.column_arrays import ColumnArrays, columns_of
 from ksched.report.data.counting import arrivals_us, durations_us
-from ksched.report.data.measured_time import weights_by_load
+from ksched.report.data.measured_time import state_weights
 from ksched.report.data.occupancy import cluster_states, state_series
 from ksched.report.data.queueing import has_queued
 from ksched.report.data.results import RunTables, last_attempts, once_a_run
@@ -261,7 +261,7 @@ def _weights(run: RunTables, column: str, times: Ints) -> Floats:
         return durations_us(run.periods_us, times)
     exact = cluster_states(run.replay)
     loads = exact.get(f"load_{resource}", np.ones(len(exact["t_us"])))  # that of disks is only sampled
-    return weights_by_load(run, times, exact["t_us"], loads)
+    return state_weights(run, times, exact["t_us"], loads)
 
 
 def _final(run: RunTables, column: str) -> float:
