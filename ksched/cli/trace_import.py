@@ -15,12 +15,12 @@ from ksched.cli.options import Force
 from ksched.cli.prometheus_options import prometheus_option
 from ksched.cli.snapshot import KeepAnnotation
 from ksched.cli.table_options import TableOptions, completing_the_command, with_table_flags
-from ksched.common.readings import Reading, distinct, reading_lines
 from ksched.common.shell import quoted
 from ksched.common.terminal import Console
 from ksched.errors import InputError
 
 if TYPE_CHECKING:
+    from ksched.common.readings import Reading
     from ksched.traces.schema import Manifest
     from ksched.traces.trace import Trace
 
@@ -109,6 +109,8 @@ def contents(trace: Trace) -> str:
 
 def print_import_notes(manifest: Manifest, converted: Sequence[Reading] = ()) -> None:
     """Print which columns were read and how, and how many rows were changed or dropped for each reason."""
+    from ksched.common.readings import distinct, reading_lines
+
     console = Console(highlight=False)
     if readings := distinct([*manifest.readings, *converted]):
         console.print("\n".join(reading_lines(readings)), markup=False, soft_wrap=True)

@@ -45,6 +45,9 @@ def show_import_notes(plan: Plan) -> None:
 class Outlook(Protocol):
     """Knows the comparison to which a sweep belongs."""
 
+    failures: set[str]
+    """The failures that its sweeps have printed."""
+
     def begin(self, plan: Plan, root: Path) -> Mapping[str, float]:
         """Note that a sweep starts. Return the relative size of its runs and of those that follow, by their IDs."""
 
@@ -156,6 +159,7 @@ class ConsoleWatcher(Watcher):
         self._fractions: dict[str, tuple[int, int]] = {}
         self._pods_finished = 0
         self._warned: set[object] = set()
+        self._failures: set[str] = set()
         self._history: deque[tuple[float, int]] = deque()
         self._bar = Progress(
             TextColumn("runs"),
@@ -180,6 +184,7 @@ class ConsoleWatcher(Watcher):
     def follow(self, outlook: Outlook, plan: Plan, root: Path) -> None:
         """Show the first values and the later runs of a whole comparison, of which ``plan`` is about to run."""
         self._outlook = outlook
+        self._failures = outlook.failures
         self._sizes = outlook.begin(plan, root)
 
     def planned(self, specs: Sequence[RunSpec]) -> None:
@@ -212,8 +217,8 @@ class ConsoleWatcher(Watcher):
                 self.console.print(str(warning), style="yellow", markup=False, highlight=False, soft_wrap=True)
         # Every seed may fail alike, at a pod with another random name.
         failure = re.sub(r" for pod \S+", "", outcome.message)
-        if outcome.status == "failed" and failure not in self._warned:
-            self._warned.add(failure)
+        if outcome.status == "failed" and failure not in self._failures:
+            self._failures.add(failure)
             self.console.print(f"run {outcome.run_id} failed: {outcome.message}", style="red", markup=False)
         self.tick()
 

@@ -31,10 +31,12 @@ class StudyOutlook:
 
     Attributes:
         shows_values: False once the values have been shown in another way.
+        failures: The failures that have been printed. A later sweep tries a failed first replay again.
     """
 
     def __init__(self, whole: Callable[[], Plan], metrics: Callable[[], NamedMetrics]) -> None:
         self.shows_values = True
+        self.failures: set[str] = set()
         self._whole = whole
         self._metrics = metrics
         self._started = time.monotonic()

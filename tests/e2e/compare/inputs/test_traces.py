@@ -154,7 +154,7 @@ def test_a_policy_is_judged_edited_and_studied_further(cli):
     words = ("jobs", "--policy", "mine.py", "--draws", "6")
     finding, progress = compare(cli, *words)
     assert finding.startswith(f"mine is better than default{GIVEN}: ")
-    assert f"mine has the same mean job wait as shortest-oracle+Backfill{GIVEN} (" in finding
+    assert "mine has the same mean job wait as shortest-oracle+Backfill (" in finding
     assert re.search(r"Of 11 built-in policies, .*shortest-oracle\+Backfill.* tie for the first place", finding)
     # Three policies replay the trace and six draws. Nine further members of the panel replay only the trace.
     assert "30 runs done" in progress
