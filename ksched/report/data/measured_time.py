@@ -118,8 +118,7 @@ def measured_time(tables: RunTables) -> MeasuredTime:
     if timeline.is_start_up:
         return _of_periods([(run.t_end_us, run.t_end_us + 1)])._replace(is_instant=True)
 
-    # A draw's warm-up is a device of ksched's, and no policy may hide work in it.
-    begin_us = 0 if run.replicate.get("kind") == "draw" else run.replicate.get("measure_from_us", 0)
+    begin_us = run.replicate.get("measure_from_us", 0)  # the end of a stated warm-up
     periods = [(begin_us, max(begin_us, run.t_end_us))]
     return MeasuredTime(periods, timeline.planned.clip(min=begin_us), is_open=True)
 

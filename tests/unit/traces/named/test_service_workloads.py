@@ -88,7 +88,7 @@ def test_the_first_day_is_not_measured(data, replicates):
 
 @pytest.mark.parametrize("keys", [{"replay": {"horizon": "20h"}}, {"edit": {"to": "20h"}}], ids=str)
 def test_a_replay_within_the_first_day_is_measured_whole(data, keys):
-    assert evaluate(data, ["LeastAllocated"], **keys).summary(["nodes_in_use_mean"]).iloc[0, 0] == 5
+    assert evaluate(data, ["LeastAllocated"], **keys).summary(["nodes_in_use_max"]).iloc[0, 0] == 5
 
 
 def test_the_answer_says_what_is_invented_and_what_varies(data):
