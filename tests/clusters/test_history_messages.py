@@ -123,7 +123,7 @@ def test_a_policy_cannot_win_by_a_shorter_handover():
     comparison = compared(handover(0))
     row = comparison.row("other", comparison.workloads[0], "job_wait_mean", "")
     assert (row["diff"], row["verdict"]) == (pytest.approx(-3), "incomparable")
-    assert "No winner" in str(comparison.answer)
+    assert "cannot be compared" in str(comparison.answer)
     assert "after 0 s or 2 s); give both the same `handoverSeconds`" in str(comparison.answer)
 
 

@@ -27,7 +27,8 @@ def sweep(monkeypatch):
         console.print = lambda text, **style: lines.update({now: text})
         watcher = progress.ConsoleWatcher(len(runs), console)
         sizes = dict.fromkeys(range(len(runs) + later), 1)
-        watcher.follow(SimpleNamespace(begin=lambda *_: sizes, first_values=lambda _: []), None, None)
+        outlook = SimpleNamespace(begin=lambda *_: sizes, first_values=lambda _: [], failures=set())
+        watcher.follow(outlook, None, None)
         watcher.planned([SimpleNamespace(run_id=n, axes={"policy": run[0], "seed": n}) for n, run in enumerate(runs)])
         for now in range(runs[-1][2] + 1):
             for run_id, (_, start, end, *status) in enumerate(runs):

@@ -180,7 +180,7 @@ def test_a_policy_that_lacks_usage_does_not_void_the_results_of_others(cli):
     text = " ".join(succeed(cli, "compare", *TABLE, *STUDY, "--policy", "used.py").split())
     # The waits are 0, 10 and 30 s instead of 0, 30 and 50 s.
     assert "sjf has 50% lower mean job wait" in text
-    assert "No winner" not in text
+    assert "No winner" not in text and "cannot be compared" not in text
     assert "no usage for used" in text
 
 
