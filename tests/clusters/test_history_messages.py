@@ -124,7 +124,7 @@ def test_a_policy_cannot_win_by_a_shorter_handover():
     row = comparison.row("other", comparison.workloads[0], "job_wait_mean", "")
     assert (row["diff"], row["verdict"]) == (pytest.approx(-3), "incomparable")
     assert "cannot be compared" in str(comparison.answer)
-    assert "after 0 s or 2 s); give both the same `handoverSeconds`" in str(comparison.answer)
+    assert "after 0 s or 2 s. Give both the same `handoverSeconds`" in str(comparison.answer)
 
 
 def test_a_policy_without_kueue_is_comparable_with_a_warning():
