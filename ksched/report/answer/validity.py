@@ -162,8 +162,7 @@ def _no_difference(comparison: Comparison) -> Iterator[str]:
 def _busier_workload(comparison: Comparison) -> str:
     """Advise only the ways to a busier workload that have an effect on this one."""
     profiles = [profile for own in comparison.profiles.values() for profile in own]
-    loads = [load for profile in profiles for load in profile.load.values()]  # none if the capacity is unknown
-    if loads and not any(loads):
+    if profiles and not any(load for profile in profiles for load in profile.load.values()):
         return "it puts no load on the nodes. Give its pods requests and run times."
     if not profiles or not all(profile.span_s for profile in profiles):  # there are no arrivals to speed up
         advice = "try one with more pods or fewer nodes."

@@ -242,7 +242,7 @@ def _read_timeline(replay: RunTables) -> Timeline:
     ends_us = np.where(np.isnan(ends_us), replicas.floats("t_end_us")[can_run], ends_us)
     is_lasting = np.isnan(ends_us)
     spans_us = _earliest_spans_us(replay, begins_us, ends_us)
-    end_us = int(horizon_us(run) or _last_end_us(*spans_us, last_us))
+    end_us = int(horizon_us(run) or _last_end_us(spans_us, last_us))
 
     # What never ends is planned to last as long as the rest of the input.
     ends_us[is_lasting] = end_us
@@ -273,8 +273,9 @@ def _earliest_spans_us(replay: RunTables, begins_us: Floats, ends_us: Floats) ->
     return spans_us if spans_us.size else np.array([begins_us, ends_us])
 
 
-def _last_end_us(begins_us: Floats, ends_us: Floats, last_us: int) -> float:
+def _last_end_us(spans_us: Floats, last_us: int) -> float:
     """Return when the work would end, which is not before its last arrival. A stray job does not prolong it."""
+    begins_us, ends_us = spans_us
     if not len(begins_us):
         return last_us
     _, arrival_us = span_of_work(begins_us, ends_us - begins_us)

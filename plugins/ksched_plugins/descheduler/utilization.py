@@ -61,7 +61,7 @@ class Utilization:
 
     def _of_nodes(self, resource: str) -> FloatArray:
         requested = self.nodes.room_for((resource,), empty=True) - self.nodes.room_for((resource,))
-        return requested[0].astype(np.float64)
+        return np.asarray(requested[0], dtype=np.float64)
 
     def _of_pod(self, pod: PodView, resource: str) -> float:
         return pod.requests.get(resource, 0)

@@ -273,7 +273,7 @@ def test_ranks_name_all_who_lead() -> None:
 def test_a_difference_that_is_not_established_is_no_win(found: Comparison) -> None:
     """best-fit schedules about 1% more pods on four seeds: too few to say so."""
     text = finding(compare(found.results.of_seeds(found.seeds[:5]), primary=["scheduled_pods"]))
-    assert text == Mentions("Too few replicates", "best-fit has", "more scheduled pods than default")
+    assert text == Mentions("best-fit has", "more scheduled pods than default", "may be chance")
     assert "397" in text
     assert HEDGES.search(text) and "is better" not in text
 

@@ -220,7 +220,7 @@ def test_causes_and_bounds_of_three_jobs():
         "job_completion_mean": 370,
         "makespan": 1110,
         "nodes_used": 1,
-        "nodes_in_use_mean": 1,
+        "node_hours_in_use": pytest.approx(1110 / 3600),
         "nodes_in_use_max": 1,
     }
     assert gap_closed(comparison, "sjf", workload, MetricColumn("job_completion_mean", "", ""), 370) == pytest.approx(

@@ -90,4 +90,4 @@ def test_one_incident_gets_no_verdict_even_if_it_moves_the_end_of_the_run():
     comparison = ksched.evaluate(policies, jobs, nodes=nodes, jobs=1, **options).comparison
     row = comparison.row("sjf", comparison.workloads[0], "job_wait_mean")
     assert row["verdict"] == "undecided"
-    assert has_few_incidents(*comparison._times_by_period.values())
+    assert has_few_incidents(*comparison._differences.estimator._collected.times_by_period.values())
