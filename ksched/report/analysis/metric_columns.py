@@ -26,8 +26,10 @@ def columns_of_metrics(comparison: Comparison, headers: Sequence[str]) -> set[st
     if not metrics or not headers:
         return read
     for runs in comparison.runs[comparison.workloads[0]].values():
-        for metric in metrics if runs else ():
-            tables = comparison.tables(runs[0])
+        if not runs:
+            continue
+        tables = comparison.tables(runs[0])
+        for metric in metrics:
             unread = [header for header in headers if header not in read]
             read.update(_needed(metric, tables, unread, _values(metric, tables, ())))
     return read

@@ -48,7 +48,8 @@ def build_answer(comparison: Comparison) -> Answer:
 
     findings = []
     matchups: list[Matchup] = []
-    for variants in _subjects(comparison, column, studied) if obstacle is None else ():
+    variants_of_subjects = _subjects(comparison, column, studied) if obstacle is None else []
+    for variants in variants_of_subjects:
         matchups += matchups_of(comparison, column, variants, studied)
         for workload in comparison.workloads:
             result = from_baseline(comparison, variants[0], workload, column)

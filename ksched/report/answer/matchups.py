@@ -36,7 +36,7 @@ def matchups_of(
     for result in _results(comparison, column, variants, studied):
         is_baseline = result.other == comparison.baseline
         losses = []
-        # Whoever loses to a rival has no need of further reasons.
+        # Regressions are left out if the policy loses to this rival, or cannot be compared with it.
         if is_baseline or not (result.is_worse or result.is_void):
             losses = regressions(comparison, policy, result.other, "", rows)
         # A row is a regression against the first opponent only, and is then no gain.

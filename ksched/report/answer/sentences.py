@@ -118,8 +118,9 @@ def headline(answer: Answer) -> Headline:
         matchups = [matchup for matchup in answer.matchups if matchup.result.policy == policy]
         lead += [_line(answer, matchup) for matchup in matchups]
         lead += _side_effects(answer, matchups)
-    for finding in answer.findings if len(answer.workloads) == 1 else ():
-        others += _details(answer, finding)
+    if len(answer.workloads) == 1:
+        for finding in answer.findings:
+            others += _details(answer, finding)
     others += _curves(answer.curves)
     if len(answer.leading) == 1:
         others.append(f"{answer.leading[0]} is ahead of every other policy.")
