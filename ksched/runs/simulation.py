@@ -342,7 +342,7 @@ class Simulation:
                     return FillLoop
                 with self.showing_features():
                     jobs = table_jobs(self.cluster, self.recorder, source)
-                return partial(TableLoop if self.scheduler.jobs is None else JobLoop, jobs)
+                return partial(JobLoop if self.scheduler.allocates_jobs else TableLoop, jobs)
             except LeavesTableLoop as reason:
                 self.not_looped = str(reason)
         return MODES[self._mode]

@@ -98,6 +98,11 @@ class Kernel:
         heap = self._heap
         return not (self._soon or self._stopped or (heap and heap[0][0] == self.now and heap[0][1] <= priority))
 
+    def catch_up(self, priority: int) -> None:
+        """Run the calls of this instant that come before a priority, from within a call that has caused them."""
+        while self.next_time() == self.now and not (self._stopped or self.comes_next(priority - 1)):
+            self.step()
+
     def skip_to(self, time: int) -> bool:
         """Move the clock on within the call under way, unless another call is due by then. Return whether it moved."""
         if self._soon or self._stopped or (self._heap and self._heap[0][0] <= time):

@@ -13,6 +13,7 @@ from ksched.runs import drivers
 from ksched.runs.direct.loop.table_jobs import TableJobs
 from ksched.runs.simulation import Simulation
 
+from .ingredients import add_ingredients
 from .paths import differences, run
 from .test_table_loop import LOOPED, draw_tables, plain_tables, plan_run
 
@@ -130,7 +131,8 @@ def draw_run(seed, folder):
         replay["unfit_jobs"] = "wait"
     folder.mkdir()
     (folder / "policies.py").write_text(POLICIES)
-    return plan_run(folder, tables, policy, seed=seed, replay=replay)
+    keys = add_ingredients(rng, tables, replay, folder) if seed % 4 > 1 else {}
+    return plan_run(folder, tables, policy, seed=seed, replay=replay, **keys)
 
 
 @pytest.fixture(autouse=True)

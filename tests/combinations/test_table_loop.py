@@ -21,6 +21,7 @@ from ksched.traces.schema import WorkloadKind
 from ksched.traces.trace import column, valid, with_column, workload_rows
 
 from .features import draw_scenario
+from .ingredients import add_ingredients
 from .paths import differences, run
 
 LOOPED = "the table loop covers the run"
@@ -71,6 +72,7 @@ class Witness:
             spec=str((pod.spec.to_dict(), pod.limits, pod.pod.metadata.creation_timestamp)),
             others=str(sorted((other.key, other.node_name, other.device_indices) for other in others)),
             ran_s=float(cycle.running.ran_s.sum()),
+            left_s=str(sorted(cycle.running.estimated_left_s.tolist())),
         )
 
 
@@ -167,11 +169,36 @@ class Choosy:
 
     def filter(self, cycle, pod, nodes):
         return nodes.free("cpu") % 3000 > 0
+
+
+class Doorman:
+    """Admits a few jobs at a time, and records all that it can see."""
+
+    name = "Doorman"
+    job_stage = "admit"
+    COLUMNS = "id name size min_size pods stalled ran_s service done_s running left_s end_s changed"
+
+    def plan_jobs(self, plan, jobs, nodes):
+        seen = {name: getattr(jobs, name).tolist() for name in self.COLUMNS.split()}
+        seen["nodes"] = [jobs.nodes(row).tolist() for row in range(len(jobs))]
+        plan.record(seen=str(seen), free=str(plan.free.tolist()))
+        plan.hold(np.arange(len(jobs)) >= 6, "the house is full")
+        if len(jobs) and plan.now_s < 300 and not plan.new_round(40):
+            plan.hold(jobs.id % 3 == 0, "not its round")
+
+
+class Bouncer:
+    name = "Bouncer"
+    job_stage = "admit"
+
+    def plan_jobs(self, plan, jobs, nodes):
+        plan.reject(jobs.name == "job-3")
 '''
 SCORES = [{}, "MostAllocated", "BestFit", "own.py:FreeMemory", "own.py:Weighted", "own.py:Fastest", "own.py:Witness"]
 SCORES += ["own.py:Preparing"]
 FILTERS = ["own.py:TwoPerNode", "own.py:Moody", "own.py:CleanOnly", "own.py:Never", "own.py:Choosy"]
 ORDERS = ["fcfs", "sjf", "edf", "backfill-oracle", "mct"]
+ADMISSIONS = ["CarbonDelay", "own.py:Doorman"]
 PREEMPTIVE = {"plugins": ["ShortestJobFirst"], "args": {"ShortestJobFirst": {"preempt": True}}}
 
 
@@ -316,6 +343,24 @@ def draw_overloaded_run(seed, folder):
     return plan_run(folder, tables, "+".join(filter(None, names)) or {}, seed=seed, replay=replay, **keys)
 
 
+def draw_run_with_ingredients(seed, folder):
+    """Every other draw has a policy that only admits jobs."""
+    rng = Random(seed)
+    tables = draw_tables(rng)
+    kinds = overload(tables, rng) if rng.random() < 0.5 else []
+    names = [rng.choice([*SCORES, "own.py:Witness"]), rng.choice(ADMISSIONS if seed % 2 else [{}, {}, *FILTERS])]
+    replay = {"expand": rng.choice(["workloads", "pods"]), "decisions": rng.choice(["none", "none", "counted"])}
+    keys = add_ingredients(rng, tables, replay, folder)
+    if "service" in kinds and not seed % 2:
+        names[1] = {}  # the trace below has no signals
+        replay["expand"] = "pods"
+        keys["trace"] = trace_with_bare_services(tables, folder)
+    elif "service" in kinds:
+        for job in tables["jobs"]:
+            job["app"] = "batch"
+    return plan_run(folder, tables, "+".join(filter(None, names)) or {}, seed=seed, replay=replay, **keys)
+
+
 @pytest.fixture(autouse=True)
 def few_samples():
     with patch.object(drivers, "SAMPLES", 10):
@@ -323,7 +368,7 @@ def few_samples():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("draw", [draw_run, draw_overloaded_run])
+@pytest.mark.parametrize("draw", [draw_run, draw_overloaded_run, draw_run_with_ingredients])
 @pytest.mark.parametrize("seeds", [range(18), pytest.param(range(18, 150), marks=pytest.mark.release)], ids=str)
 def test_the_loop_gives_the_tables_of_the_full_model(seeds, draw, tmp_path, monkeypatch):
     monkeypatch.setattr(table_jobs, "_PODS_AT_ONCE", 7)  # so that shapes recur in later blocks
@@ -340,7 +385,7 @@ def test_the_loop_gives_the_tables_of_the_full_model(seeds, draw, tmp_path, monk
         reasons.append(output.path_reason)
         if output.path_reason == LOOPED:
             longest_wait_s = max(longest_wait_s, *output.tables["replicas"]["wait_s"].fill_null(0).to_pylist())
-    assert reasons.count(LOOPED) > (0.8 if draw is draw_run else 0.45) * len(seeds), set(reasons)
+    assert reasons.count(LOOPED) > (0.45 if draw is draw_overloaded_run else 0.8) * len(seeds), set(reasons)
     assert longest_wait_s > 600
 
 
@@ -368,7 +413,7 @@ def plain_tables(**first_job):
         ({}, {"priority": 5, "submit_s": 3}, {"preempt": True}, "may preempt"),
         ({}, {"pods": 3, "gang_min": 2}, {}, "gang"),
         ({}, {"pods": 501, "cpu_milli": 1}, {}, "more pods than its controller"),
-        ({}, {}, {"replay": {"horizon": "15s"}}, "horizon"),
+        ("own.py:Bouncer", {}, {}, "rejects one"),
         ({}, {}, {"cluster": {"kubernetes": "1.30"}}, "queue"),
         ({}, {}, {"job_overheads": {"start": "1s"}}, "job_overheads.start"),
     ],

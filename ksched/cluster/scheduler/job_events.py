@@ -105,10 +105,12 @@ class JobEvents:
         else:
             job.pods[uid] = job.pods[uid].showing(new)
             if not old.spec.node_name:
-                self._bound(job, uid, node)
+                self.bound(uid, node)
         return False
 
-    def _bound(self, job: Job, uid: str, node: str) -> None:
+    def bound(self, uid: str, node: str) -> None:
+        """Note that a pod of a job has its node."""
+        job = self._store.by_pod[uid]
         is_expected = self._planner.allocates and uid in job.queued and job.state is not STALLED
         if not is_expected:
             self.touch(job)

@@ -124,11 +124,16 @@ class Scheduler:
         self.loop.pause_while_lost(self.pods)
         watch_ended_pods(self.state)
 
+    @property
+    def allocates_jobs(self) -> bool:
+        """Whether a job policy hands out capacity, so that only pods which fit reach the queue."""
+        return self.jobs is not None and self.jobs.planner.allocates
+
     def retry_in_bulk(self, sink: FailureSink) -> BulkRetries | None:
         """Report repeated failures to ``sink`` instead of ``on_decision``, where they can be made in bulk."""
         if self.recorders or not Shortcut.BULK_RETRIES.is_on():
             return None
-        if self.jobs is not None and self.jobs.planner.allocates:  # its plans order the retries
+        if self.allocates_jobs:  # its plans order the retries
             return None
         retries = self.state.retries = BulkRetries(self.state, sink)
         return retries

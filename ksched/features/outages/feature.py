@@ -94,14 +94,12 @@ class OutagesFeature(Feature[None]):
 
     def fill(self, pods: FinalPods) -> None:
         rows = pods.is_deleted_by_trace.nonzero()[0]
-        times_us = (column[rows] // 1000 for column in (pods.created_ns, pods.started_ns, pods.ended_ns))
+        times_us = (column[rows] // 1000 for column in (pods.created_ns, pods.runs.started_ns, pods.runs.ended_ns))
         jobs = pods.workloads.take(rows).to_pylist()
         for job, created, started, ended in zip(jobs, *(column.tolist() for column in times_us), strict=True):
-            self._wanted[job][created] += 1
-            self._wanted[job][ended] -= 1
+            _add_stay(self._wanted[job], created, ended)
             if started != NEVER:
-                self._ready[job][started] += 1
-                self._ready[job][ended] -= 1
+                _add_stay(self._ready[job], started, ended)
 
     def tables(self, end_ns: int) -> dict[str, pa.Table]:
         rows = [
@@ -113,6 +111,12 @@ class OutagesFeature(Feature[None]):
 
 
 FEATURE = OutagesFeature
+
+
+def _add_stay(changes: Counter[int], begin_us: int, end_us: int) -> None:
+    changes[begin_us] += 1
+    if end_us != NEVER:  # otherwise the horizon came first
+        changes[end_us] -= 1
 
 
 def _stretches(wanted: Counter[int], ready: Counter[int], end_us: int) -> Iterator[tuple[int, int, int, int]]:

@@ -123,9 +123,7 @@ class RunTimeFeature(Feature[RunTimeOptions]):
         return None
 
     def leaves_table_loop(self) -> str | None:
-        if self._has_speeds and speed_signal(self.setup.trace()) is not None:
-            return "the speeds of nodes change with time"
-        return f"{self.key} is set" if self._has_options else None
+        return None
 
     def attach(self, cluster: Cluster) -> None:
         find_node = partial(cluster.api.lookup.find, "nodes", None)
@@ -201,6 +199,8 @@ class RunTimeFeature(Feature[RunTimeOptions]):
 
     def fill(self, pods: FinalPods) -> None:
         self._log.fill(pods)
+        if self._records is not None:
+            self._records.rows.update(pods.runs.rows_by_uid)
 
     def warnings(self, end_ns: int) -> Sequence[WarningRecord]:
         if self._repeated is not None and self._repeated.node is not None:
@@ -340,18 +340,20 @@ class RunTimeLog:
             column.append(value)
 
     def fill(self, pods: FinalPods) -> None:
-        """Add the pods of the table loop, each of which had one speed."""
-        assert pods.speeds is not None
-        ran = np.flatnonzero(pods.node != NEVER)
+        """Add the pods of a loop, if each had one speed. ``Work`` has reported any others."""
+        runs = pods.runs
+        if runs.speeds is None:
+            return
+        ran = np.flatnonzero(runs.ended_ns != NEVER)
         work_s = pods.run_ns[ran] / SECOND
         columns = (
-            pods.started_ns[ran] // 1000,
-            pods.ended_ns[ran] // 1000,
+            runs.started_ns[ran] // 1000,
+            runs.ended_ns[ran] // 1000,
             pods.keys.take(ran),
             pods.workloads.take(ran),
-            pa.array(pods.node_names).take(pods.node[ran]),
-            (pods.ended_ns[ran] - pods.started_ns[ran]) / SECOND,
-            work_s / pods.speeds[ran],
+            pa.array(pods.node_names).take(runs.node[ran]),
+            (runs.ended_ns[ran] - runs.started_ns[ran]) / SECOND,
+            work_s / runs.speeds[ran],
             work_s,
         )
         self._columns = dict(zip(_KINDS, columns, strict=True))

@@ -21,24 +21,25 @@ class PodRecords:
 
     Attributes:
         values: The calls, with the uid of each pod.
+        rows: The row of each pod, by uid.
     """
 
     def __init__(self, cluster: AssembledCluster, log: PodLog) -> None:
         self.values = PluginValues(lambda: 0)
         self._log = log
-        self._rows: dict[str, int | None] = {}
+        self.rows: dict[str, int | None] = {}
         cluster.pod_observers.added.append(self._added)
 
     def _added(self, pod: Pod, t_us: int) -> None:
         uid = pod.metadata.uid or ""
-        self._rows[uid] = self._log.row(uid)
+        self.rows[uid] = self._log.row(uid)
 
     def added_to(self, pods: pa.Table) -> pa.Table:
         """Add the last value of each name for each pod; null where it has none."""
         if not self.values.rows:
             return pods
         calls = self.values.to_arrow()
-        rows = np.array([self._rows[uid] for uid in calls["pod"].to_pylist()])
+        rows = np.array([self.rows[uid] for uid in calls["pod"].to_pylist()])
         calls = calls.drop_columns(["t_us", "plugin", "pod"])
         for name, values in zip(calls.column_names, calls.columns, strict=True):
             if name in pods.column_names:

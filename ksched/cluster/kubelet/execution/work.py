@@ -412,7 +412,7 @@ class Work:
             if not pace:
                 continue
             left = process.mark - run.clock - pace * (now - run.since)
-            due = now + max((2 * left + pace) // (2 * pace), 0)  # the nearest ns
+            due = now + max(_time_for(left, pace), 0)
             if due > LAST_END_NS:
                 raise _ends_too_late(run, pace, due)
             container.process = self._kernel.call_at(due, self._finished, run, process, priority=END)
@@ -450,10 +450,30 @@ def _ends_too_late(run: _Run, pace: int, due_ns: int) -> InputError:
     )
 
 
-def duration_ns(work_ns: int, speed: float) -> int:
-    """Return how long some work takes at one speed."""
-    pace = round(speed * UNIT)
-    return (2 * work_ns * UNIT + pace) // (2 * pace)  # the nearest ns
+class SteadyPace:
+    """What :class:`Work` would compute for a pod that keeps one speed."""
+
+    __slots__ = ("_pace",)
+
+    def __init__(self, speed: float) -> None:
+        self._pace = round(speed * UNIT)
+
+    @property
+    def speed(self) -> float:
+        """The speed, at the resolution of a pod's clock."""
+        return self._pace / UNIT
+
+    def duration_ns(self, work_ns: int) -> int:
+        """Return how long some work takes."""
+        return _time_for(work_ns * UNIT, self._pace)
+
+    def work_ns(self, duration_ns: int) -> int:
+        """Return the work that is done in some time."""
+        return _ns(self._pace * duration_ns)
+
+
+def _time_for(ticks: int, pace: int) -> int:
+    return (2 * ticks + pace) // (2 * pace)  # the nearest ns
 
 
 def _ns(clock: int) -> int:

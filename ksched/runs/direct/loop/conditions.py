@@ -37,7 +37,7 @@ def table_jobs(cluster: DirectCluster, recorder: Recorder, source: Source) -> Ta
         raise LeavesTableLoop("a Job has more pods than its controller creates at once")
     jobs = TableJobs(cluster, source.replay, plain)
     _require(_job_reasons(cluster, jobs))
-    if cluster.scheduler.jobs is not None:
+    if cluster.scheduler.allocates_jobs:
         _require(_job_loop_reasons(cluster, jobs))
     return jobs
 
@@ -65,8 +65,6 @@ def _run_reasons(cluster: DirectCluster, recorder: Recorder, source: Source) -> 
         yield f"{PLAIN_VARIABLE} is set"
     if setup.replay["mode"] == "snapshot":
         yield "the mode is snapshot"
-    if setup.replay.get("horizon") is not None:
-        yield "the replay has a horizon"
     if Estimates.model_validate(setup.replay.get("estimates", {})).source == "history":
         yield "estimates are learned from completed jobs"
     yield from filter(None, (feature.leaves_table_loop() for feature in cluster.features))
@@ -96,8 +94,8 @@ def _policy_reasons(scheduler: Scheduler) -> Iterator[str]:
         yield "the policy samples nodes, places batches or has no cache"
     if scheduler.jobs is not None:
         planner = scheduler.jobs.planner
-        if not planner.allocates or any(policy.reads_completed_jobs for policy in planner.policies):
-            yield "a job policy only admits jobs, or reads the completed ones"
+        if any(policy.reads_completed_jobs for policy in planner.policies):
+            yield "a job policy reads the completed jobs"
         if any(policy.restricts_nodes and policy.job_stage == "admit" for policy in planner.policies):
             yield "a job policy may require labels of a job's nodes"
     yield from _plugin_reasons(framework)
@@ -126,10 +124,10 @@ def _job_reasons(cluster: DirectCluster, jobs: TableJobs) -> Iterator[str]:
             yield "pods name another scheduler"
         if needs_other_filters(template.example):
             yield "pods have host ports, volumes or rules about other pods"
-        if template.needs_pre_filter and jobs.plain.is_gang.any() and cluster.scheduler.jobs is None:
+        if template.needs_pre_filter and jobs.plain.is_gang.any() and not cluster.scheduler.allocates_jobs:
             yield "a PreFilter plugin may reject the pods of gangs"
-    if jobs.has_speeds and jobs.run_ns.min() <= 0:
-        yield "a job without a run time runs on nodes with speeds"
+    if cluster.scheduler.jobs is not None and jobs.run_ns.min() < 0:
+        yield "the trace deletes pods under a job policy"
 
 
 def _job_loop_reasons(cluster: DirectCluster, jobs: TableJobs) -> Iterator[str]:
@@ -140,5 +138,3 @@ def _job_loop_reasons(cluster: DirectCluster, jobs: TableJobs) -> Iterator[str]:
         yield "a job policy may preempt jobs of a lower priority"
     if any(pod.gpu is not None and pod.gpu.milli < WHOLE for pod in examples):
         yield "pods share GPUs under a job policy"
-    if jobs.run_ns.min() < 0:
-        yield "the trace deletes pods under a job policy"

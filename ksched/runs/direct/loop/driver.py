@@ -1,4 +1,4 @@
-"""What the loops of a timed table do with or without a job policy: place a pod, and hand over the results."""
+"""What the loops of a timed table do with or without a job policy: place a pod, run it, and hand over the results."""
 
 from __future__ import annotations
 
@@ -9,15 +9,19 @@ from ksched.cluster.apiserver.client import Client
 from ksched.framework.decide.evaluation import Placed, Rejected
 from ksched.runs.builder import AssembledCluster
 from ksched.runs.direct.loop.placement import Devices, Placer
+from ksched.runs.direct.loop.processes import processes_for
 from ksched.runs.direct.loop.table_jobs import TableJobs, TablePod
+from ksched.runs.direct.omitted import leave_table_loop
 from ksched.runs.drivers import TimedDriver
+from ksched.runs.jobs.ledger import CountedPods
 from ksched.runs.recording.pod_log import FinalPods
 from ksched.runs.recording.recorder import Recorder
 from ksched.runs.run_spec import Progress
 from ksched.runs.source import Source
+from ksched.tables.run_times import Execution
 
 
-class TableDriver(TimedDriver):
+class TableDriver(TimedDriver, CountedPods):
     """Replays ``jobs``, in place of the scheduling queue, the binding cycle, the Job controller and the kubelets."""
 
     def __init__(
@@ -46,7 +50,9 @@ class TableDriver(TimedDriver):
         super()._open_books()
         self._books.pods.reserve(self._jobs.pod_count)
         self._books.end.expect()  # the last arrival
+        self._books.take_counted_pods(self)
         self._jobs.name_pods()
+        self._processes = processes_for(self._jobs, self.cluster.processes.work, self.kernel, self._exited)
 
     def _choose(self, pod: TablePod) -> Placed | Rejected:
         """Filter and score the nodes for a pod."""
@@ -62,11 +68,31 @@ class TableDriver(TimedDriver):
             self.recorder.count_bindings(1)
         return self._placer.reserve(pod, choice, has_reserve_plugins=pod.template.reserves)
 
+    def _exited(self, pod: TablePod) -> None:
+        """End a pod whose process has done its work."""
+        raise NotImplementedError
+
+    # -- what the ledger asks -------------------------------------------------------------------------------
+
+    def head_start(self, uid: str) -> int:
+        return 0
+
+    def execution(self, uid: str) -> Execution | None:
+        return self._processes.execution(uid)
+
+    def makes_progress(self) -> bool:
+        if self._processes.are_stalled():
+            leave_table_loop("all running pods have the speed 0, and no signal will change that")
+        return self._books.pods.running > 0
+
+    # -- results --------------------------------------------------------------------------------------------
+
     def _results(self) -> FinalPods:
         raise NotImplementedError
 
     def finish(self) -> None:
-        self.arrived_replicas = self._jobs.pod_count
-        self._books.fill(self._results())
+        pods = self._results()
+        self.arrived_replicas = len(pods.keys)
+        self._books.fill(pods)
         super().finish()
         self._close_books()

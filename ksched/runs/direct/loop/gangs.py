@@ -6,6 +6,8 @@ first waits in the queue, and it activates them when it has a node. Holding node
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 import numpy as np
 
 from ksched.framework import Status
@@ -55,3 +57,9 @@ class LoopGangs:
                 self._of_followers[pod.workload] = others
                 return first
         return None
+
+    def show_waiting(self, pods: Iterable[TablePod]) -> None:
+        """Tell the plugin of the gangs among some pods that still wait, so that it can say why at the run's end."""
+        for pod in filter(self.keeps_together, pods):
+            for plugin in self._keepers:
+                plugin.call("pre_enqueue", pod)

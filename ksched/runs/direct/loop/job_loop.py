@@ -30,7 +30,6 @@ from ksched.runs.direct.loop.job_rows import LoopJobs, TraceRow
 from ksched.runs.direct.loop.placement import add_to_table
 from ksched.runs.direct.loop.table_jobs import TablePod
 from ksched.runs.direct.omitted import leave_table_loop
-from ksched.runs.jobs.ledger import CountedPods
 from ksched.runs.recording.columns import NEVER, numbers
 from ksched.runs.recording.pod_log import FinalPods
 from ksched.sim.kernel import MILLISECOND, Timer
@@ -41,7 +40,7 @@ _START = -1
 """Marks a start in the log of events. Any other number is that of a reason to wait."""
 
 
-class JobLoop(TableDriver, Dispatcher, CountedPods):
+class JobLoop(TableDriver, Dispatcher):
     """Calls the job policies of the scheduler, and carries out their starts."""
 
     def begin(self) -> None:
@@ -54,7 +53,6 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
         self._trigger = level.trigger
         self._trigger.step = self._advance
         self._scheduler.state.dispatcher = self
-        self._books.take_counted_pods(self)
         self._rows = LoopJobs(self._jobs, level.planner)
         self._listed: list[Any] = level.planner.store.rows
         self._mark_cycles()
@@ -66,7 +64,9 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
         """The time, the row and the reason of each start and each wait."""
         self._nodes = array("i")
         """The node of each pod, in the order of the starts."""
-        self._duration_ns = self._jobs.run_ns.copy() if self._jobs.has_speeds else self._jobs.run_ns
+        self._running: dict[str, TraceRow] = {}
+        """By uid, the jobs of the pods that run as processes of their own."""
+        self._ledger.follow(self._repace)
         self._ended = 0
         self._reported = (0, 0, 0)
         self._wake_ns: int | None = None
@@ -88,13 +88,14 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
         if framework.effects is not None:
             needs_cycle |= framework.effects.are_sampled(self._jobs.tie_breaks)
         self._pod_needs_cycle = needs_cycle.data
-        self._needs_cycle = np.logical_or.reduceat(needs_cycle, first).data
+        has_processes = np.asarray(self._rows.run_ns) < 0
+        self._needs_pods = (np.logical_or.reduceat(needs_cycle, first) | has_processes).data
         self._ends_at_once = (self._rows.shortest_ns == 0).data
 
     def watch(self, number: int, watcher: Callable[[TablePod], object]) -> None:
         super().watch(number, watcher)
         self._pod_needs_cycle[number] = True
-        self._needs_cycle[bisect_right(self._rows.first, number) - 1] = True
+        self._needs_pods[bisect_right(self._rows.first, number) - 1] = True
 
     def step(self) -> bool:
         self._is_stepped = True
@@ -110,6 +111,7 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
         submit_ns = self._rows.submit_ns
         submit = self._rows.submit
         may_change = self._planner.may_change
+        repaced = self._rows.repaced
         due = self._take_requests()
         while True:
             now = kernel.now
@@ -122,6 +124,8 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
                 number += 1
                 due = due or CHECK
             self._arrived = number
+            if repaced:
+                self._rows.write_progress(now)
 
             if due is PLAN or (due and (not self._skips_plans or may_change())):
                 due = self._plan(now)
@@ -158,13 +162,25 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
         ends = self._ends
         while ends[0][0] == now:
             row = heappop(ends)[2]
-            if row.exits is None or len(row.exits) == 1:
+            if row.exited is None or len(row.exited) == row.size:
                 self._ended += row.size
                 self._rows.finish(row)
             else:
-                ended = row.exits.pop(now)
-                self._ended += len(ended)
-                self._rows.shrink(row, set(ended), now)
+                self._ended += len(row.exited)
+                self._rows.shrink(row, row.exited)
+                row.exited = None
+
+    def _exited(self, pod: TablePod) -> None:
+        row = self._running.pop(pod.uid)
+        if row.exited is None:
+            row.exited = set()
+            heappush(self._ends, (self.kernel.now, row.id, row))
+            self._timer.cancel()
+            self._timer = self.kernel.call_later(0, self._advance, priority=PLAN_JOBS)
+        row.exited.add(pod.number)
+
+    def _repace(self, uid: str) -> None:
+        self._rows.repaced[self._running[uid]] = None
 
     def _plan(self, now: int) -> Due:
         """Ask the policies for a plan, carry it out, and return whether another is due."""
@@ -194,7 +210,7 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
             if planner.has_domains and (plan.refused or plan.blocked is not None) and self._ended == len(self._nodes):
                 leave_table_loop("a job fits no topology domain of the idle cluster")
             return due
-        if not plan.knows_nodes or self._needs_cycles(plan):
+        if not plan.knows_nodes or self._has_to_place_pods(plan):
             return max(self._admit(plan, now), due)
         for position, change in changes.items():
             row = self._listed[position]
@@ -205,11 +221,11 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
             self._rows.show_pods()
         return due or (CHECK if self._ends[0][0] == now else NOTHING)
 
-    def _needs_cycles(self, plan: JobPlan) -> bool:
+    def _has_to_place_pods(self, plan: JobPlan) -> bool:
         for position in plan.changes:
             number = self._listed[position].id
             # A job that ends at once frees its nodes for the next ones.
-            if self._needs_cycle[number] or (self._ends_at_once[number] and len(plan.changes) > 1):
+            if self._needs_pods[number] or (self._ends_at_once[number] and len(plan.changes) > 1):
                 return True
         return False
 
@@ -219,29 +235,22 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
         self._events.fromlist([now, row.id, reason])
 
     def _start(self, row: TraceRow, placement: Placement, now: int) -> None:
-        """Note a job's start, and schedule its end."""
+        """Note a job's start. If all its pods run equally long, one entry stands for their ends."""
         self._events.fromlist([now, row.id, _START])
         self._nodes.fromlist(placement.rows)
+        self._rows.start(row, placement, now)
         run_ns = self._rows.run_ns[row.id]
-        speed = 1.0
         if run_ns >= 0:
             heappush(self._ends, (now + run_ns, row.id, row))
         else:
-            speed = self._schedule_exits(row, placement.rows, now)
-        self._rows.start(row, placement, now, speed)
+            self._start_processes(row, placement.rows)
 
-    def _schedule_exits(self, row: TraceRow, nodes: list[int], now: int) -> float:
-        """Schedule the end of each pod of a job, and return the job's speed."""
-        first = self._rows.first[row.id]
-        row.exits = {}
-        for number, node in enumerate(nodes, first):
-            duration_ns = self._jobs.duration_ns(number, node, now)
-            if self._jobs.has_speeds:
-                self._duration_ns[number] = duration_ns
-            row.exits.setdefault(now + duration_ns, []).append(number)
-        for time in row.exits:
-            heappush(self._ends, (time, row.id, row))
-        return self._jobs.slowest_speed(first, nodes)
+    def _start_processes(self, row: TraceRow, nodes: list[int]) -> None:
+        for pod, node in zip(self._rows.views(row), nodes, strict=True):
+            self._running[pod.uid] = row
+            self._processes.start(pod, node)
+        self._rows.repaced[row] = None
+        self.kernel.catch_up(PLAN_JOBS)  # the next job sees the speeds of these pods and of their neighbours
 
     # -- starts that need the profile's plugins -------------------------------------------------------------
 
@@ -278,6 +287,7 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
                 self._finish_due(now)
                 knows_nodes = False
                 due = CHECK
+            self._rows.write_progress(now)
             if confinement.landed_elsewhere(start, [pod.uid for pod in pods]):
                 due = CHECK  # other jobs may fit now
                 if plan.guesses.is_provisional:
@@ -339,9 +349,6 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
         room = self._planner.room
         return self._trigger.wake_time if room.fitting & room.wanted else None
 
-    def head_start(self, uid: str) -> int:
-        return 0
-
     def waiting_pods(self) -> list[PodView]:
         return [pod for row in self._listed if row.waits for pod in self._rows.views(row)]
 
@@ -357,15 +364,14 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
         pods = np.arange(len(self._nodes)) + (first[started] - (sizes[started].cumsum() - sizes[started])).repeat(
             sizes[started]
         )
-        start_ns = np.full(jobs.pod_count, NEVER)
-        start_ns[pods] = times[is_start].repeat(sizes[started])
-        nodes = np.full(jobs.pod_count, NEVER)
-        nodes[pods] = numbers(self._nodes)
-        has_started = nodes != NEVER
-        end_ns = np.where(has_started, start_ns + self._duration_ns, NEVER)
-        results = jobs.results(start_ns, end_ns, nodes, has_started.astype(np.int64))
+        in_one_entry = np.asarray(self._rows.run_ns)[started].repeat(sizes[started]) >= 0
+        started_ns = times[is_start].repeat(sizes[started])
+        self._processes.enter(pods[in_one_entry], numbers(self._nodes)[in_one_entry], started_ns[in_one_entry])
+        runs = self._processes.finish()
+        results = jobs.results(self._rows.first[self._arrived], runs, (runs.node != NEVER).astype(np.int64))
 
-        causes, cause = self._causes(rows, reasons)
+        waiting = [row for row in self._listed if row.waits]
+        causes, cause = self._causes(rows, reasons, waiting)
         plugins, texts = zip(*causes, strict=True)
         events = {
             "t_us": times // 1000,
@@ -377,19 +383,21 @@ class JobLoop(TableDriver, Dispatcher, CountedPods):
             "reason": pa.array([text or None for text in texts], pa.string()).take(cause),
         }
         held_back: dict[str, list[int]] = {}
-        for row in self._listed:
+        for row in waiting:
             plugin, text = self._planner.reason_to_wait(row.reported, [row.shape] * row.pods, row.pods)
             held_back.setdefault(f"{plugin}: {text}", []).extend(self._rows.numbers(row))
         return results._replace(job_events=pa.table(events), held_back=held_back)
 
-    def _causes(self, rows: Int64Array, reasons: Int64Array) -> tuple[list[tuple[str, str]], Int64Array]:
+    def _causes(
+        self, rows: Int64Array, reasons: Int64Array, waiting: list[TraceRow]
+    ) -> tuple[list[tuple[str, str]], Int64Array]:
         """List the policies and reasons of the events, and return the position of each event's among them."""
         planner = self._planner
         last = planner.policies[-1].name
         causes = [(last, ""), (last, AWAITS_TURN), *planner.reasons.values]
         # A job that has started would also have fitted in an empty cluster.
         default = np.ones(len(self._rows.first_array), dtype=np.int64)
-        for row in self._listed:
+        for row in waiting:
             default[row.id] = len(causes)
             causes.append(planner.reason_to_wait(0, [row.shape] * row.pods, row.pods))
         return causes, np.where(reasons == 0, default[rows], reasons + 1)

@@ -1,8 +1,10 @@
 """Replay a plain job table: jobs arrive, their pods find nodes or wait, run, and end.
 
-The kernel calls three steps, in this order within an instant: :meth:`TableLoop._finish` for each pod that ends,
+The kernel calls three steps, in this order within an instant: :meth:`TableLoop._exited` for each pod that ends,
 :meth:`TableLoop._submit_due` for the jobs that arrive, and :meth:`TableLoop._schedule`. They write to one array per
 fact. The result tables are built from those after the run.
+
+Job policies that only admit jobs sit in front of this queue, in the scheduler's own job level.
 """
 
 from __future__ import annotations
@@ -12,8 +14,10 @@ from functools import partial
 import numpy as np
 
 from ksched.cluster.priorities import END, SCHEDULE, SUBMIT
+from ksched.framework import JobPlan, JobTable
 from ksched.framework.decide.evaluation import Rejected
 from ksched.framework.events import ASSIGNED_POD_ADD, ASSIGNED_POD_DELETE, ASSIGNED_POD_UPDATE
+from ksched.framework.jobs.planner import JobPlanner
 from ksched.runs.direct.loop.driver import TableDriver
 from ksched.runs.direct.loop.failures import FailedAttempts
 from ksched.runs.direct.loop.gangs import LoopGangs
@@ -23,6 +27,7 @@ from ksched.runs.direct.loop.waiting import LoopQueue
 from ksched.runs.direct.omitted import leave_table_loop
 from ksched.runs.recording.columns import NEVER
 from ksched.runs.recording.pod_log import FinalPods
+from ksched.tables import PodView
 from ksched.tables.arrays import BoolArray, IntArray
 
 _Binding = tuple[TablePod, int, Devices]
@@ -39,12 +44,10 @@ class TableLoop(TableDriver):
         self._waiting = LoopQueue(jobs.priorities, self._gangs, self._scheduler.queue, self.kernel, self._schedule)
         self._failures = FailedAttempts(jobs, self._waiting, self._scheduler.state, self.recorder)
         self._scheduler.state.dispatcher = self._waiting
-        self._books.take_counted_pods(self._waiting)
+        if (level := self._scheduler.jobs) is not None:
+            level.make_plan = partial(_plan_only_holds, level.planner)
 
         self._arrived = 0
-        self._start_ns = np.full(jobs.pod_count, NEVER)
-        self._end_ns = np.full(jobs.pod_count, NEVER)
-        self._node = np.full(jobs.pod_count, NEVER)
         self._freed: set[int] = set()
         """The nodes on which pods have ended since the last turn."""
         self.kernel.call_at(jobs.submit_ns.item(0), self._submit_due, priority=SUBMIT)
@@ -52,21 +55,21 @@ class TableLoop(TableDriver):
 
     # -- ends, arrivals and attempts ------------------------------------------------------------------------
 
-    def _finish(self, pod: TablePod) -> None:
+    def _exited(self, pod: TablePod) -> None:
         """End a pod, and wake those that its node may help."""
         self._scheduler.events.row_gone(pod)
         self._books.count(ended=1)
         if self._waiting.pods:
-            self._freed.add(self._node.item(pod.number))
+            self._freed.add(self._processes.runs.node.item(pod.number))
             self._waiting.cluster_changed(ASSIGNED_POD_DELETE)
 
     def _delete(self, pod: TablePod) -> None:
         """Delete a pod at the time that the trace gives, whether it runs or waits."""
-        self._end_ns[pod.number] = self.kernel.now
+        self._processes.delete(pod)
         if pod.node_name:
             # It is marked for deletion first. The pods that this wakes are ahead of the others in a tie.
             self._waiting.cluster_changed(ASSIGNED_POD_UPDATE)
-            self._finish(pod)
+            self._exited(pod)
         else:
             self._waiting.remove(pod.number)
             self._books.count_withdrawn()
@@ -82,7 +85,10 @@ class TableLoop(TableDriver):
             self._books.count(submitted=size)
             for number in range(self._arrived, self._arrived + size):
                 pod = self._waiting.pods[number] = self._jobs.pod(number)
-                self._waiting.new.append(pod)
+                if self._scheduler.events.row_added(pod):
+                    self._books.pods.follow_attempts(pod)
+                else:
+                    self._waiting.new.append(pod)
                 if delete_ns != NEVER:
                     self._end.expect()
                     self.kernel.call_at(delete_ns, self._delete, pod, priority=END)
@@ -186,22 +192,27 @@ class TableLoop(TableDriver):
         return True
 
     def _start(self, pod: TablePod, row: int, devices: Devices) -> None:
-        """Bind a pod, and schedule its end unless the trace deletes it."""
-        now = self.kernel.now
+        """Bind a pod, and run it."""
         self._placer.bind(pod, row, devices)
         self._scheduler.events.row_bound(pod)
-        run_ns = self._jobs.duration_ns(pod.number, row, now)
-        if run_ns != NEVER:
-            self.kernel.call_at(now + run_ns, self._finish, pod, priority=END)
-            self._end_ns[pod.number] = now + run_ns
-
-        self._start_ns[pod.number] = now
-        self._node[pod.number] = row
+        self._processes.start(pod, row)
         del self._waiting.pods[pod.number]
         self._books.pods.forget_attempts(pod)
         self._books.count(started=1)
 
+    # -- the end of the run ---------------------------------------------------------------------------------
+
+    def waiting_pods(self) -> list[PodView]:
+        return list(self._waiting.pods.values())
+
     def _results(self) -> FinalPods:
-        if any(map(self._gangs.keeps_together, self._waiting.pods.values())):
-            leave_table_loop("a gang never starts, and its plugin has to say why")
-        return self._jobs.results(self._start_ns, self._end_ns, self._node, self._waiting.attempts)
+        self._gangs.show_waiting(self._waiting.pods.values())
+        return self._jobs.results(self._arrived, self._processes.finish(), self._waiting.attempts)
+
+
+def _plan_only_holds(planner: JobPlanner, now: int) -> tuple[JobPlan, JobTable]:
+    """Make a plan, which may do no more than hold jobs."""
+    plan, jobs = planner.plan(now)
+    if plan.changes or plan.rejections:
+        leave_table_loop("a policy that admits jobs also starts, stops or rejects one")
+    return plan, jobs

@@ -18,7 +18,6 @@ from ksched.framework.queue.requeueing import BACKOFF_FLUSH_PERIOD, UNSCHEDULABL
 from ksched.runs.direct.loop.gangs import LoopGangs
 from ksched.runs.direct.loop.table_jobs import TablePod
 from ksched.runs.direct.omitted import leave_table_loop
-from ksched.runs.jobs.ledger import CountedPods
 from ksched.sim.kernel import Kernel, Timer
 from ksched.tables import PodView
 from ksched.tables.arrays import BoolArray, Int64Array, IntArray
@@ -27,12 +26,12 @@ from ksched.units import SECOND
 _NONE: IntArray = np.zeros(0, dtype=np.intp)
 
 
-class LoopQueue(Dispatcher, CountedPods):
+class LoopQueue(Dispatcher):
     """The pods without a node, under the options and events of the scheduler's ``queue``. ``turn`` tries the due ones.
 
     Attributes:
         pods: All of them by number.
-        new: Those that have arrived at this instant.
+        new: Those that have arrived at this instant, or that a job policy has just admitted.
         attempts: The number of each pod's attempts so far.
         lacks_resources: Whether its last one failed for that alone, so that only a freed node is worth another.
         waits_for_time: Whether a plugin that rejected it has read the clock.
@@ -67,6 +66,12 @@ class LoopQueue(Dispatcher, CountedPods):
         failures = range(queue.options.failures_for_longest_backoff() + 1)
         self._backoff_ns = np.array([queue.options.backoff_ends(0, count) for count in failures])
         """By the number of failures. It includes the rest of the second in which the back-off ends."""
+
+    def take_admitted(self, pod: PodView) -> bool:
+        assert isinstance(pod, TablePod)
+        self.new.append(pod)
+        self.request_turn()
+        return True
 
     def set_cause(self, pod: int, plugins: frozenset[str]) -> None:
         """Note which plugins have rejected a pod."""
@@ -195,9 +200,3 @@ class LoopQueue(Dispatcher, CountedPods):
     def next_change(self) -> int | None:
         pods = self._parked[self.waits_for_time[self._parked]]
         return self._queue.options.periodic_retry(self._tried_ns.item(pods.item(0))) if len(pods) else None
-
-    def head_start(self, uid: str) -> int:
-        return 0
-
-    def waiting_pods(self) -> list[PodView]:
-        return list(self.pods.values())

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from ksched.cluster.kubelet.execution.run_time_model import _SLOWEST, Machine, checked_speed
-from ksched.cluster.kubelet.execution.work import duration_ns
+from ksched.cluster.kubelet.execution.work import SteadyPace
 from ksched.errors import InputError
 from ksched.testing import make_node
 
@@ -17,7 +17,7 @@ def asked(speed):
 
 
 def test_a_duration_is_the_nearest_nanosecond():
-    assert [duration_ns(work_ns, 4) for work_ns in (8, 9, 11)] == [2, 2, 3]
+    assert [SteadyPace(4).duration_ns(work_ns) for work_ns in (8, 9, 11)] == [2, 2, 3]
 
 
 def test_a_speed_too_small_to_count_stalls():
