@@ -54,11 +54,12 @@ class ModelCopy:
         """Call the hook that the run's model has just had."""
         self._purity.verify()
         self.hook_calls += 1
-        machine = Machine(node.node, [self._own_view(other) for other in node.pods], _Instant(now))
-        with self._own_draws("hook"):
-            tell(self.model, hook, self._own_view(pod), machine)
+        if hasattr(self.model, hook):
+            machine = Machine(node.node, [self._own_view(other) for other in node.pods], _Instant(now))
+            with self._own_draws("hook"):
+                tell(self.model, hook, self._own_view(pod), machine)
         if hook == "pod_ended":
-            del self._pods[pod.uid]
+            self._pods.pop(pod.uid, None)
 
     @contextmanager
     def questions(self, subject: str, count: int) -> Iterator[None]:

@@ -246,9 +246,9 @@ class JobLoop(TableDriver, Dispatcher):
             self._start_processes(row, placement.rows)
 
     def _start_processes(self, row: TraceRow, nodes: list[int]) -> None:
-        for pod, node in zip(self._rows.views(row), nodes, strict=True):
-            self._running[pod.uid] = row
-            self._processes.start(pod, node)
+        pods = self._rows.views(row)
+        self._running.update((pod.uid, row) for pod in pods)
+        self._processes.start(list(zip(pods, nodes, strict=True)))
         self._rows.repaced[row] = None
         self.kernel.catch_up(PLAN_JOBS)  # the next job sees the speeds of these pods and of their neighbours
 

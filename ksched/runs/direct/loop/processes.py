@@ -6,7 +6,7 @@ A pod that keeps one speed needs only a timer. Under a run-time model or the sig
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 
 import numpy as np
@@ -21,6 +21,9 @@ from ksched.runs.recording.pod_log import PodRuns
 from ksched.sim.kernel import SECOND, Kernel
 from ksched.tables.arrays import Int64Array
 from ksched.tables.run_times import Execution, annotated_speed, pace_on
+
+Bound = tuple[TablePod, int]
+"""A pod, and the row of its node in the node table."""
 
 
 def processes_for(jobs: TableJobs, work: Work | None, kernel: Kernel, on_exit: Callable[[TablePod], None]) -> Timers:
@@ -45,12 +48,13 @@ class Timers:
         self._running: dict[str, TablePod] = {}
         """By uid."""
 
-    def start(self, pod: TablePod, row: int) -> None:
-        """Start a pod on its node, which is in a row of the node table."""
-        self.runs.node[pod.number] = row
-        self.runs.started_ns[pod.number] = self._kernel.now
-        self._running[pod.uid] = pod
-        self._begin(pod, row, self._jobs.run_ns.item(pod.number))
+    def start(self, bound: Sequence[Bound]) -> None:
+        """Start the pods that were bound together."""
+        for pod, row in bound:
+            self.runs.node[pod.number] = row
+            self.runs.started_ns[pod.number] = self._kernel.now
+            self._running[pod.uid] = pod
+            self._begin(pod, row, self._jobs.run_ns.item(pod.number))
 
     def _begin(self, pod: TablePod, row: int, run_ns: int) -> None:
         if run_ns != NEVER:
@@ -148,6 +152,14 @@ class _WorkedPods(Timers):
         self._containers: dict[str, RuntimeContainer] = {}
         self._numbers: dict[str, int] = {}
         self.runs = self.runs._replace(rows_by_uid=self._numbers)
+
+    def start(self, bound: Sequence[Bound]) -> None:
+        # Each kubelet starts all its new pods in turn. A model with a state notices that order.
+        by_node: dict[int, list[Bound]] = {}
+        for pod, row in bound:
+            by_node.setdefault(row, []).append((pod, row))
+        for on_node in by_node.values():
+            super().start(on_node)
 
     def _begin(self, pod: TablePod, row: int, run_ns: int) -> None:
         self._numbers[pod.uid] = pod.number

@@ -114,8 +114,8 @@ class TableLoop(TableDriver):
         self._try_in_order(backing_off, placed, are_active=False)
         self._freed.clear()
 
-        for pod, row, devices in placed:
-            self._start(pod, row, devices)
+        if placed:
+            self._start(placed)
         if self._waiting.pods:
             if placed:
                 self._waiting.cluster_changed(ASSIGNED_POD_ADD)
@@ -191,14 +191,17 @@ class TableLoop(TableDriver):
         self._waiting.attempts[pod.number] += 1
         return True
 
-    def _start(self, pod: TablePod, row: int, devices: Devices) -> None:
-        """Bind a pod, and run it."""
-        self._placer.bind(pod, row, devices)
-        self._scheduler.events.row_bound(pod)
-        self._processes.start(pod, row)
-        del self._waiting.pods[pod.number]
-        self._books.pods.forget_attempts(pod)
-        self._books.count(started=1)
+    def _start(self, placed: list[_Binding]) -> None:
+        """Bind some pods, and run them."""
+        bound = []
+        for pod, row, devices in placed:
+            self._placer.bind(pod, row, devices)
+            self._scheduler.events.row_bound(pod)
+            del self._waiting.pods[pod.number]
+            self._books.pods.forget_attempts(pod)
+            bound.append((pod, row))
+        self._processes.start(bound)
+        self._books.count(started=len(bound))
 
     # -- the end of the run ---------------------------------------------------------------------------------
 
