@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
+from bisect import bisect_left
 from collections.abc import Iterator, Mapping
 from itertools import chain, islice
 from operator import attrgetter
+from typing import Any
 
 import numpy as np
 
 from ksched.framework.jobs.columns import NEVER, Row
-from ksched.framework.jobs.fitting import fit_job, is_place_free
+from ksched.framework.jobs.fitting import fit_job, is_place_free, stoppable_pods
 from ksched.framework.jobs.plan_state import NO_ROWS, PlanState
 from ksched.framework.jobs.room import Kind
 from ksched.framework.jobs.search import NO_CAPACITY
@@ -124,26 +125,56 @@ def _fitting_in_order(plan: PlanState, rows: IntArray, most_work_s: Mapping[Kind
                 return
 
 
+class _Turns:
+    """The positions of the waiting jobs of an order, each of which has one turn.
+
+    To pass over a job relies on where the earlier starts will land. That holds whether a search for the job's nodes has
+    failed or was ruled out, so no way of ruling jobs out can change a schedule.
+    """
+
+    def __init__(self, plan: PlanState, positions: IntArray) -> None:
+        self._plan = plan
+        self._positions = positions
+        self._remaining = np.arange(len(positions))
+        """The turns that are still worth a search."""
+        self._next = 0
+
+    @property
+    def remaining(self) -> IntArray:
+        """The positions of the jobs that :meth:`take` has yet to return."""
+        return self._positions[self._remaining]
+
+    def keep(self, is_possible: BoolArray) -> None:
+        """Rule out all but some of the ``remaining`` jobs."""
+        self._remaining = self._remaining[is_possible]
+
+    def take(self) -> int | None:
+        """Return the position of the next job, or None after the last one."""
+        turn = self._remaining.item(0) if len(self._remaining) else len(self._positions)
+        if turn > self._next:
+            self._plan.guesses.rely()
+        if turn == len(self._positions):
+            return None
+        self._remaining = self._remaining[1:]
+        self._next = turn + 1
+        position: int = self._positions.item(turn)
+        return position
+
+
 def _take_turns(
     plan: PlanState, rows: IntArray, preempt: bool, head_of_line: bool, count: int | None, started: dict[int, None]
 ) -> None:
     """Give each waiting job one turn, and add those that start to ``started``."""
-    positions = _turns(plan, rows, 0, head_of_line)
-    if not len(positions):
-        return
+    turns = _Turns(plan, _turns(plan, rows, 0, head_of_line))
     running = plan.sizes[rows].nonzero()[0] if preempt else NO_ROWS
-    running_rows = rows[running]
-    running_at = running.tolist()
-    last_victim_at = running_at[-1] if running_at else -1
-    while len(positions) and len(started) != count:
-        position = positions.item(0)
-        positions = positions[1:]
+    last_first = rows[running[::-1]]
+    while len(started) != count and (position := turns.take()) is not None:
         row = rows.item(position)
         is_victim = row in plan.preempted
         if is_victim and (_reprieve(plan, row) or not _can_move(plan, row)):
             continue
         if preempt:
-            victims = _protected_last(plan, row, running_rows[bisect_right(running_at, position) :][::-1])
+            victims = _protected_last(plan, row, last_first[: _count_later(running, position)])
         else:
             victims = outranked(plan, row)
         preemptions = len(plan.preempted)
@@ -152,18 +183,26 @@ def _take_turns(
             if not is_victim:
                 started[row] = None
             if len(plan.preempted) > preemptions:  # the victims get their turns, and may leave room for others
-                positions = _turns(plan, rows, position + 1, head_of_line)
+                turns = _Turns(plan, _turns(plan, rows, position + 1, head_of_line))
                 if not (preempt or plan.planner.was_outranked):
                     victim_rows = list(plan.preempted)[preemptions:]
                     plan.planner.was_outranked = bool(np.isin(victim_rows, rows[:position]).any())
         elif head_of_line and not plan.size_of(row):
             plan.blocked = row
             return
-        elif not head_of_line and len(positions):
-            if positions.item(0) > last_victim_at:
-                positions = positions[_fit_or_outrank(plan, rows[positions], by_priority=not preempt)]
-            if problem == NO_CAPACITY and len(positions):
-                positions = positions[_asks_less(plan, rows[positions], row)]
+        elif not head_of_line and len(positions := turns.remaining):
+            waiting = rows[positions]
+            if preempt:
+                turns.keep(_fit_without(plan, waiting, last_first, _count_later(running, positions)))
+            else:
+                turns.keep(_fit_without(plan, waiting, *_lower_priorities(plan, waiting)))
+            if problem == NO_CAPACITY and len(positions := turns.remaining):
+                turns.keep(_asks_less(plan, rows[positions], row))
+
+
+def _count_later(running: IntArray, positions: Any) -> Any:
+    """Count the ``running`` positions after each of some others."""
+    return len(running) - running.searchsorted(positions, "right")
 
 
 def _turns(plan: PlanState, rows: IntArray, first: int, head_of_line: bool) -> IntArray:
@@ -174,12 +213,30 @@ def _turns(plan: PlanState, rows: IntArray, first: int, head_of_line: bool) -> I
     return waits[rows[first:]].nonzero()[0] + first
 
 
-def _fit_or_outrank(plan: PlanState, rows: IntArray, by_priority: bool) -> BoolArray:
-    """Return which jobs fit, or may preempt ``by_priority``. The rest of a backlog then costs no Python."""
-    possible = plan.may_fit_on_nodes(rows)
-    if by_priority and plan.sizes.any():
-        possible |= plan.jobs.priority[rows] > plan.jobs.priority[plan.sizes > 0].min()
-    return possible
+def _lower_priorities(plan: PlanState, rows: IntArray) -> tuple[IntArray, IntArray]:
+    """Return the running jobs from the lowest priority on, and how many of them each of some jobs may preempt."""
+    jobs = plan.jobs
+    running = jobs.running.nonzero()[0]
+    running = running[jobs.priority[running].argsort(kind="stable")]
+    counts = jobs.priority[running].searchsorted(jobs.priority[rows])
+    return running, counts * jobs.columns.read("preempts")[rows]
+
+
+def _fit_without(plan: PlanState, rows: IntArray, victims: IntArray, counts: IntArray) -> BoolArray:
+    """Return which jobs may fit once their ``counts`` of the first ``victims`` have stopped.
+
+    One walk over the victims answers for all kinds of job, so the length of a backlog costs no Python.
+    """
+    columns = plan.jobs.columns
+    freed = (stoppable_pods(plan, victim) for victim in victims[: counts.max()].tolist())
+    fits = plan.planner.room.fit_after(freed, counts, columns.read("kind_number")[rows])
+    # Counts say nothing about unequal pods, or about a job that already has some.
+    is_uncounted = (columns.read("needed")[rows] == 0) | (plan.sizes[rows] > 0)
+    if is_uncounted.any():
+        fits[is_uncounted] = counts[is_uncounted] > 0
+        without_victims = is_uncounted & (counts == 0)
+        fits[without_victims] = plan.may_fit_on_nodes(rows[without_victims])
+    return fits
 
 
 def _asks_less(plan: PlanState, rows: IntArray, failed: int) -> BoolArray:

@@ -223,14 +223,17 @@ def _stopped(plan: PlanState, row: int, stays: bool) -> Iterator[Job]:
 
 
 def _victims(plan: PlanState, request: _Request) -> Iterator[Victim]:
-    changes = plan.changes
-    store = plan.planner.store
     if plan.jobs.record(request.row).preempted_in_vain_at == plan.now_ns:
         return  # its victims have returned, and would be stopped again without end
     for row in request.victims.tolist():
-        pods = changes[row].placement if row in changes else store.placement(store.rows[row])
-        if pods.rows and row != request.row and not store.rows[row].job.is_protected:
+        pods = stoppable_pods(plan, row)
+        if pods.rows and row != request.row:
             yield row, pods
+
+
+def stoppable_pods(plan: PlanState, row: int) -> Placement:
+    """Return where the planned pods of a job are, unless no plan may stop it."""
+    return NOWHERE if plan.planner.store.rows[row].job.is_protected else plan.assumed_placement(row)
 
 
 def _can_stay(plan: PlanState, job: Job, request: _Request) -> bool:

@@ -12,7 +12,7 @@ import numpy as np
 from ksched.framework.jobs.capacity import CLAIMED_GPUS, MANY, CapacityModel, DeviceChoices, Placement
 from ksched.framework.jobs.packing import Devices, tightest_nodes
 from ksched.tables import NODE, USAGE
-from ksched.tables.arrays import Int64Array, IntArray, grown
+from ksched.tables.arrays import BoolArray, Int64Array, IntArray, grown
 
 _BITS = 64
 _FIELD = (1 << _BITS) - 1
@@ -256,10 +256,31 @@ class Room:
 
     def find_fitting(self, numbers: Int64Array) -> IntArray:
         """Return the positions among some kinds' numbers of those that wait and fit."""
-        size = (len(self._by_field) + 1) * self._width // 8
-        by_field = np.frombuffer((self.fitting & self.wanted).to_bytes(size, "little"), self._count_type)
-        fields = np.frombuffer(self._field_of_kind, np.int64)[numbers]
-        return by_field[fields].nonzero()[0]
+        by_field = np.frombuffer(self._waiting_bits(self.fitting), self._count_type)
+        return by_field[self._fields_of(numbers)].nonzero()[0]
+
+    def fit_after(self, freed: Iterable[Placement], counts: IntArray, numbers: Int64Array) -> BoolArray:
+        """Return whether each of some waiting kinds, by number, fits once so many placements are ``freed``."""
+        kept = self._counts
+        fitting = self.fitting
+        states: dict[int, int] = {}
+        steps = [self._waiting_bits(fitting)]
+        for pods in freed:
+            for node, step in zip(pods.rows, self.steps_of(pods)):  # noqa: B905  # the keyword doubles the cost
+                if node >= 0:
+                    before = states.get(node) or self.states[node]
+                    states[node] = before + step
+                    fitting += kept[before + step] - kept[before]
+            steps.append(self._waiting_bits(fitting))
+        by_step = np.frombuffer(b"".join(steps), self._count_type).reshape(len(steps), -1)
+        return np.asarray(by_step[counts, self._fields_of(numbers)] != 0)
+
+    def _waiting_bits(self, fitting: int) -> bytes:
+        """Return a field for each kind, and an empty one. Its bit is set if the kind waits and is ``fitting``."""
+        return (fitting & self.wanted).to_bytes((len(self._by_field) + 1) * self._width // 8, "little")
+
+    def _fields_of(self, numbers: Int64Array) -> Int64Array:
+        return np.frombuffer(self._field_of_kind, np.int64)[numbers]
 
     def counts(self, shape: int) -> Int64Array:
         """Count the pods of a shape that fit on each node and its devices, int64[nodes]."""

@@ -68,9 +68,9 @@ class FailedAttempts:
     def _record_decision(self, pod: TablePod, choice: Rejected) -> None:
         passed_pre_filter = choice.status is None and not choice.evaluation.outcome.narrowing
         is_shortage = choice.rejecting == self._only_fit or (passed_pre_filter and not self._jobs.fits_somewhere(pod))
-        # The reason of a pod that still waits at the end is renewed, but that of a deleted one stays.
-        keeps_reason = self._recorder.keeps_decisions or self._jobs.run_ns[pod.number] == NEVER
-        if is_shortage and not keeps_reason:
+        # A pod that still waits at the end gets a new reason then, unless a PreFilter plugin names its nodes.
+        may_keep_reason = self._jobs.run_ns[pod.number] == NEVER or pod.template.needs_pre_filter
+        if is_shortage and not (may_keep_reason or self._recorder.keeps_decisions):
             decision = self._shortage(pod, choice)
         else:
             decision = self._explain(choice)
