@@ -454,6 +454,29 @@ def test_one_change_to_a_plain_table_keeps_it_in_the_loop(policy, first_job, uns
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("policy", [{}, "fcfs", "CarbonDelay"])
+def test_a_horizon_stops_the_loop_while_a_gang_waits(policy, tmp_path):
+    tables = plain_tables(pods=2, gang_min=2, submit_s=3)
+    spec = plan_run(tmp_path, tables, policy, replay={"horizon": "5s"})
+    output = run(spec)
+    assert output.path_reason == LOOPED
+    # Two jobs have run since 1 s and 2 s. The gang's two pods and three other jobs wait.
+    assert output.tables["pods"]["useful_s"].to_pylist() == [4, 3, 0, 0, 0, 0, 0]
+    assert list(differences(spec, output)) == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("policy", [{}, "fcfs"])
+def test_pods_that_can_never_continue_leave_the_loop(policy, tmp_path):
+    tables = plain_tables()
+    tables["signals"] = [{"time_s": 0, "speed factor": 1}, {"time_s": 15, "speed factor": 0}]
+    spec = plan_run(tmp_path, tables, policy)
+    output = run(spec)
+    assert "speed 0" in output.path_reason
+    assert list(differences(spec, output)) == []
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("decisions", ["none", "counted"])
 def test_a_backlog_that_bulk_retries_serve_better_leaves_the_loop(decisions, tmp_path, monkeypatch):
     monkeypatch.setattr(failures, "_FREE_CYCLES", 0)

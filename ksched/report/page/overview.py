@@ -126,12 +126,12 @@ def scope(comparison: Comparison) -> str:
             if is_whole and comparison.replicate_name == "window":
                 opening = "Values are those of the whole replay."
         elif comparison.replicate_kinds.keys() == comparison.separate:
-            opening = f"Values are those of the whole replay; each of its {count} periods was replayed afresh."
+            opening = f"Values are those of the whole replay; intervals come from {count} separate periods of it."
         elif comparison.resampled:
             kinds = comparison.resampled.values()
             units = " or ".join(dict.fromkeys("users" if kind == "users" else "blocks of time" for kind in kinds))
             subject = "the trace itself" if len(comparison.workloads) == 1 else "each recorded trace itself"
-            opening = f"Values are those of {subject}; intervals come from {count} bootstrap draws of its {units}."
+            opening = f"Values are those of {subject}; intervals come from {count} draws, which resample its {units}."
             if has_reason(comparison, Reason.FEW_BLOCKS, Reason.FEW_USERS).any():
                 opening = f"Values are those of {subject}."
         sentences.append(opening)

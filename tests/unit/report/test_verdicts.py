@@ -176,7 +176,7 @@ def test_the_finding_names_what_was_resampled(gap, by, parts, block_min):
     console = Console(width=1000, file=io.StringIO())
     console.print(one_screen(result.comparison, 1000))
     for text in (console.file.getvalue(), html.render(result.comparison, {})):
-        assert f"2 bootstrap draws of its {parts}." in text.replace("\u00a0", " ")
+        assert f"2 draws, which resample its {parts}." in text.replace("\u00a0", " ")
 
 
 def test_eight_draws_of_a_generator_give_a_verdict_on_the_default_metrics():

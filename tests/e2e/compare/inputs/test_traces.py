@@ -208,7 +208,7 @@ def test_draws_follow_where_periods_cannot_give_a_verdict(cli, monkeypatch, gap,
     monkeypatch.setattr("ksched.experiments.study.defaults.replicates.DRAWS", 2)
     write_jobs("other", gap, count=count)
     finding, progress = compare(cli, "other", "--policy", "mine.py", "--rival", "default")
-    assert f"{reason} for periods" in progress and "2 bootstrap draws" in finding
+    assert f"{reason} for periods" in progress and "2 draws, which resample" in finding
 
 
 def write_shares(name="shares"):

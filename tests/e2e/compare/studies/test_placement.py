@@ -111,7 +111,7 @@ def test_separate_periods_give_the_verdict_and_the_whole_replay_the_figure(perio
     assert (row["value"], row["baseline"]) == pytest.approx((whole["ssd"], whole["default"]))
     assert (row["verdict"], row["n"]) == ("better", 8)
     assert periods.comparison.row("twin", workload, "nodes_in_use_mean")["verdict"] == "equal"
-    assert "replayed afresh" in scope(periods.comparison)
+    assert "separate periods of it" in scope(periods.comparison)
 
 
 def test_the_latex_table_tells_the_whole_replay_from_a_typical_period(periods):
