@@ -460,8 +460,8 @@ def test_a_horizon_stops_the_loop_while_a_gang_waits(policy, tmp_path):
     spec = plan_run(tmp_path, tables, policy, replay={"horizon": "5s"})
     output = run(spec)
     assert output.path_reason == LOOPED
-    # Two jobs have run since 1 s and 2 s. The gang's two pods and three other jobs wait.
-    assert output.tables["pods"]["useful_s"].to_pylist() == [4, 3, 0, 0, 0, 0, 0]
+    # Two jobs have run since the trace's first two seconds. The gang's two pods and four other jobs wait.
+    assert output.tables["pods"]["useful_s"].to_pylist() == [5, 4, 0, 0, 0, 0, 0, 0]
     assert list(differences(spec, output)) == []
 
 
