@@ -70,9 +70,10 @@ def compare(scenario, folder):
         return sweep.results.finished[0], {p.name: p.read_bytes() for p in (folder / name).glob("runs/*/*.parquet")}
 
     with patch.object(drivers, "SAMPLES", 20), patch.object(decision_log, "ROWS", 200):
-        with patch.dict(os.environ, KSCHED_PLAIN="bulk-retries"):
+        with patch.dict(os.environ, KSCHED_PLAIN="table-loop,bulk-retries"):
             _, expected = run("single")
         with (
+            patch.dict(os.environ, KSCHED_PLAIN="table-loop"),  # which retries its pods itself
             patch.object(bulk_retries, "_BATCH", 7),
             patch.object(FailureLog, "record_repeats", autospec=True, side_effect=FailureLog.record_repeats) as batches,
         ):
@@ -92,8 +93,9 @@ def test_most_kinds_of_failure_are_made_in_bulk(features, tmp_path):
 
 
 @pytest.mark.slow
-def test_waiting_gangs_are_retried_in_bulk(tmp_path):
+def test_waiting_gangs_are_retried_in_bulk(tmp_path, monkeypatch):
     """Each of 100 completions retries 60 gangs that never fit."""
+    monkeypatch.setenv("KSCHED_PLAIN", "table-loop")
     gangs = [{"workload_id": number, "index": index} for number in range(60) for index in range(2)]
     singles = [{"workload_id": 60 + number, "t_submit": 20 * S * (number + 1), "run_us": S} for number in range(100)]
     make_trace(tmp_path, gangs + singles, [{}], gangs=True)

@@ -627,7 +627,9 @@ def _lasting_change(answer: Answer) -> Iterator[Sentence]:
             methods = f"try `replicates: {{cells: {SUGGESTED_CELLS}}}`, or in a small cluster `--draws 12`"
         else:
             methods = "try `--draws 12`"
-        yield Advised(f"Each separate period is replayed by itself, so the test cannot see a {kind} that builds up", methods)
+        yield Advised(
+            f"Each separate period is replayed by itself, so the test cannot see a {kind} that builds up", methods
+        )
 
 
 def _guessed_bounds(answer: Answer) -> Iterator[Sentence]:
