@@ -222,7 +222,7 @@ def write(drawn: Sequence[Figure], folder: Path) -> list[Path]:
     contents: dict[str, bytes] = {}
     for figure in drawn:
         contents[f"{figure.name}.svg"] = figure.svg().encode()
-        spec = {**figure.spec, "config": theme(dark=False, background="white")}
+        spec = {**figure.spec, "config": theme()}
         contents[f"{figure.name}.pdf"] = vl_convert.vegalite_to_pdf(spec)
     folder.mkdir(parents=True, exist_ok=True)
     for name, content in contents.items():

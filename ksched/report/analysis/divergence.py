@@ -72,6 +72,10 @@ class Divergence:
             f"{caused['baseline_node'] or 'no node'}; {self._candidates(caused)}"
         )
 
+    def scores_title(self, judge: str) -> str:
+        """Title the scores that one of the two policies gives. The decision comes first, since file names are cut."""
+        return f"Decision {self.entry['decision']} of {self.policy}: Scores under {judge}; pod {self.entry['pod']}"
+
     def _placement(self, decision: Mapping[str, Any]) -> str:
         return f"pod {decision['pod']} goes {_target(decision['node'])} under {self.policy}"
 
@@ -99,8 +103,10 @@ def _target(node: str | None) -> str:
 
 
 def first_divergences(comparison: Comparison, entries: Sequence[Mapping[str, Any]] | None = None) -> list[Divergence]:
-    """Select the entries for this comparison's baseline, by default from divergence.json if it exists. Raise InputError
-    when it is damaged."""
+    """Select the entries for this comparison's baseline, by default from divergence.json if it exists.
+
+    In each workload, those of the policies under study come first. Raise InputError when the file is damaged.
+    """
     path = comparison.results.directory / FILE
     if entries is None:
         entries = _read(path).get("entries", ())
@@ -118,8 +124,8 @@ def first_divergences(comparison: Comparison, entries: Sequence[Mapping[str, Any
         raise InputError(
             f"an entry of this file is not as expected: {error!r}", where=str(path), hint=_DELETE
         ) from error
-    order = {policy: i for i, policy in enumerate(comparison.policies)}
-    return sorted(found, key=lambda one: (comparison.workloads.index(one.workload), order.get(one.policy, 0)))
+    order = [*comparison.answer.policies, *comparison.policies]
+    return sorted(found, key=lambda one: (comparison.workloads.index(one.workload), order.index(one.policy)))
 
 
 def _read(path: Path) -> dict[str, Any]:

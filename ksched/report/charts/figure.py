@@ -30,6 +30,9 @@ VERDICT_COLOURS = {
 _RESOURCES = re.compile(rb"(?:^[ ]*/\w+ \d+ 0 R\n){2,}", re.MULTILINE)
 _FONT_OBJECT = re.compile(rb"^(\d+) 0 obj\n<<\n  /Type /Font\n  /Subtype /Type0$", re.MULTILINE)
 _MAX_TRIES = 200
+_INKS = ("#23272f", "#5b6270", "#e3e6eb")
+_PAGE_INKS = ("var(--ink)", "var(--soft)", "var(--line)")
+"""The variables of report.css, so that a drawn chart follows the colour scheme, and is printed for white paper."""
 _FONT = "system-ui, -apple-system, 'Segoe UI', Roboto, 'Helvetica Neue', Arial, sans-serif"
 
 
@@ -50,7 +53,7 @@ class Figure:
     def svg(self, width: float | None = None) -> str:
         """Render a reproducible SVG on white: at screen size, or laid out for print at ``width`` inches."""
         if width is None:
-            config = {**theme(dark=False, background="white"), "aria": False}
+            config = {**theme(), "aria": False}
             return _render({**_without_hover(self.spec), "config": config})
         spec = print_spec(self, width)
         return sized(_render(spec), **spec["usermeta"])
@@ -128,11 +131,11 @@ def _without_hover(spec: dict[str, Any]) -> dict[str, Any]:
     return {**spec, "layer": [layer for layer in spec["layer"] if layer["mark"].get("opacity") != 0]}
 
 
-def theme(*, dark: bool, background: str | None = None) -> dict[str, Any]:
-    """Build the Vega-Lite config: quiet axes, system fonts, readable on a light or a dark page."""
-    ink, faint, line = ("#d7dae0", "#9aa1ad", "#363c47") if dark else ("#23272f", "#5b6270", "#e3e6eb")
+def theme(*, on_page: bool = False) -> dict[str, Any]:
+    """Build the Vega-Lite config: quiet axes and system fonts, on white or else in the colours of the report's page."""
+    ink, faint, line = _PAGE_INKS if on_page else _INKS
     return {
-        "background": background,
+        "background": None if on_page else "white",
         "font": _FONT,
         "view": {"stroke": None},
         "axis": {

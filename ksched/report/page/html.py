@@ -149,7 +149,7 @@ def render(
         choices=_choices_table(comparison),
         provenance=_provenance(comparison),
         tested=validity.tested_text(comparison),
-        themes={"light": charts.theme(dark=False), "dark": charts.theme(dark=True)},
+        theme=charts.theme(on_page=True),
         specs={anchor: with_safe_names(figure.spec) for anchor, figure in by_anchor.items()},
         print_specs={anchor: _print_layout(figure, files.figure_width) for anchor, figure in by_anchor.items()},
         bundle=_bundle(),
@@ -305,7 +305,7 @@ def _workload(
         "figures": remaining(figures or ()),
         "sections": [(part, drawn) for part, drawn in parts if drawn or part.sentences or part.tables],
         "undrawn": figures is None,
-        "divergences": _explained([one for one in divergences if one.workload == workload]),
+        "divergences": [(one, _score_tables(one)) for one in divergences if one.workload == workload],
         "unscheduled": _unscheduled_table(comparison, workload),
     }
 
@@ -347,17 +347,6 @@ def _prose_cells(*texts: object) -> list[Cell]:
     return [Cell(str(text), tone="text") for text in texts]
 
 
-def _explained(divergences: Sequence[Divergence]) -> list[tuple[str, list[Matrix]]]:
-    """Pair each divergence's sentence with those of its tables that no earlier one has shown."""
-    shown: list[Matrix] = []
-    explained = []
-    for one in divergences:
-        tables = [table for table in _score_tables(one) if table not in shown]
-        shown += tables
-        explained.append((one.sentence, tables))
-    return explained
-
-
 def _score_tables(one: Divergence) -> list[Matrix]:
     """Tabulate the scores of the relevant nodes, once for each policy, by the plugins that tell them apart."""
     tables = []
@@ -372,9 +361,9 @@ def _score_tables(one: Divergence) -> list[Matrix]:
             plugin for plugin in plugins if any(scores.get(plugin) != scored[0].get(plugin) for scores in scored)
         ]
         rows = [(node, _score_cells(verdict, plugins, node == chosen)) for node, verdict in by_node.items()]
-        rows.sort(key=lambda row: row[0])  # so that a decision has one table, whichever policy diverges there
+        rows.sort(key=lambda row: row[0])
         if rows:
-            tables.append(Matrix(f"Scores under {judge}", [*plugins, "total"], rows, "node"))
+            tables.append(Matrix(one.scores_title(judge), [*plugins, "total"], rows, "node"))
     return tables
 
 

@@ -6,6 +6,7 @@
   const pixel = (rgb, alpha = 255) => new Uint32Array(Uint8Array.of(rgb >> 16, rgb >> 8, rgb, alpha).buffer)[0];
   const COLOURS = [0x5b8ff0, 0xf0a860, 0x5cc4a0, 0xe07fb8, 0xb399ea, 0xe0c766, 0x6fcbd8, 0xadbd5c, 0xc99a76].map((c) => pixel(c));
   const DIMMED = pixel(0x868c98, 60), SELECTED = pixel(0x2f8fff), INSPECTED = pixel(0xff5a00), INTERRUPTED = pixel(0xd01010);
+  const INK = "#787f8c";  // for a light page, a dark one and paper: a canvas is printed as it was drawn
   const ARROWS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
   const ZOOMS = { "+": 0.5, "=": 0.5, "-": 2 };
   const clamp = (value, low, high) => Math.min(Math.max(value, low), high);
@@ -40,6 +41,7 @@
   class Range {
     constructor(total) { this.total = total; this.reset(); }
     reset() { this.from = 0; this.size = this.total; }
+    isWhole() { return this.size === this.total; }
     at(share) { return this.from + share * this.size; }
     share(value) { return (value - this.from) / this.size; }
     pan(share) { this.from = clamp(this.at(share), 0, this.total - this.size); }
@@ -67,7 +69,6 @@
       this.search.onkeydown = (e) => { if (e.key === "Enter") this.nextMatch(); };
       offerImages(figure, "gantt", () => this.image());
       new ResizeObserver(() => this.redraw()).observe(figure);
-      darkScheme.addEventListener("change", () => this.redraw());
       this.select("");
     }
 
@@ -86,6 +87,8 @@
       const point = (e) => [(e.offsetX - LEFT) / (canvas.clientWidth - LEFT), e.offsetY / (canvas.clientHeight - BOTTOM)];
       let last = null, dragged = 0;
       canvas.addEventListener("wheel", (e) => {
+        const hasModifier = e.ctrlKey || e.metaKey || e.shiftKey || e.altKey;  // a pinch on a touchpad sets ctrlKey
+        if (!hasModifier && this.time.isWhole() && this.rows.isWhole()) return;  // the reader scrolls past the chart
         e.preventDefault();
         const factor = Math.exp(clamp((e.deltaY || e.deltaX) * (e.deltaMode ? 30 : 1), -300, 300) / 400);
         this.zoom(e.altKey ? 1 : factor, e.shiftKey ? 1 : factor, point(e));
@@ -196,7 +199,7 @@
       cancelAnimationFrame(this.frame);
       this.frame = requestAnimationFrame(() => this.panels.forEach((panel) => {
         const { canvas } = panel;
-        this.draw(panel, canvas, [canvas.clientWidth, canvas.clientHeight], devicePixelRatio, getComputedStyle(canvas).color);
+        this.draw(panel, canvas, [canvas.clientWidth, canvas.clientHeight], devicePixelRatio, INK);
       }));
     }
 

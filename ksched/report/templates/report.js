@@ -1,6 +1,4 @@
 // Draw the charts at the width of the window, offer downloads, and open the parts that links lead to.
-const darkScheme = matchMedia("(prefers-color-scheme: dark)");
-
 function download(url, name) {
   const link = document.createElement("a");
   link.href = url;
@@ -25,7 +23,7 @@ function inflated(text) {
 (function () {
   "use strict";
   const specs = JSON.parse(document.getElementById("chart-specs").textContent);
-  const { themes, printSpecs, files } = JSON.parse(document.getElementById("page-data").textContent);
+  const { theme, printSpecs, files } = JSON.parse(document.getElementById("page-data").textContent);
   const CHARACTER = 6.5, LEGEND_SYMBOL = 42, MIN_PANEL = 280, MIN_PLOT = 80, PNG_PIXELS_PER_POINT = 300 / 72;
 
   // Lay out a chart for a width: its panels go below each other, each `excess` pixels narrower, and its texts wrap.
@@ -54,21 +52,20 @@ function inflated(text) {
 
   function embed(place, spec, config) {
     // The specifications have no $schema. Without a mode some are read as Vega, which silently draws nothing.
-    const tooltip = { theme: darkScheme.matches ? "dark" : "light" };
-    return vegaEmbed(place, spec, { mode: "vega-lite", renderer: "svg", actions: false, config, tooltip });
+    return vegaEmbed(place, spec, { mode: "vega-lite", renderer: "svg", actions: false, config });
   }
 
   async function draw(place) {
-    const width = place.clientWidth, theme = darkScheme.matches ? "dark" : "light";
+    const width = place.clientWidth, layout = `width ${width}`;
     // Only what can be seen is drawn: a report with many workloads opens at once.
-    if (!width || place.closest("details:not([open])") || place.dataset.drawn === `${theme} ${width}`) return;
+    if (!width || place.closest("details:not([open])") || place.dataset.drawn === layout) return;
     const spec = specs[place.closest("figure").id];
-    const axis = { ...themes[theme].axis, labelLimit: Math.min(themes[theme].axis.labelLimit, 0.4 * width) };
+    const axis = { ...theme.axis, labelLimit: Math.min(theme.axis.labelLimit, 0.4 * width) };
     try {
       let excess = 0;
       for (let attempt = 0; attempt < 2; attempt++) {  // the size of the labels is known only after drawing
         place.chart?.finalize();
-        place.chart = await embed(place, fitted(spec, width, excess), { ...themes[theme], axis });
+        place.chart = await embed(place, fitted(spec, width, excess), { ...theme, axis });
         excess = place.querySelector("svg").width.baseVal.value - width;
         if (excess <= 0) break;
       }
@@ -76,7 +73,7 @@ function inflated(text) {
       place.textContent = "This chart cannot be drawn: " + error.message;
       console.error(error);
     }
-    place.dataset.drawn = `${theme} ${width}`;
+    place.dataset.drawn = layout;
   }
 
   const places = [...document.querySelectorAll(".chart")];
@@ -132,7 +129,6 @@ function inflated(text) {
   document.querySelectorAll("details").forEach((fold) => fold.addEventListener("toggle", drawVisible));
   document.querySelectorAll("nav a").forEach((link) => link.addEventListener("click", () => reveal(link.hash)));
   addEventListener("hashchange", () => reveal(location.hash));
-  darkScheme.addEventListener("change", drawVisible);
   new ResizeObserver(drawVisible).observe(document.querySelector("header"));
   reveal(location.hash);
 })();
