@@ -16,6 +16,7 @@ import pandas as pd
 import ksched
 from ksched.report import Figure
 from ksched.report.charts.spec import chart, line_styles, mark, number
+from ksched.report.charts.styles import assign_styles
 from ksched.traces import Trace, from_jobs
 
 RECORDING = Path(__file__).resolve().parents[2] / "tests/conformance/data/bursts/public/pods.csv.gz"
@@ -53,7 +54,7 @@ def one_job(pods: int, nodes: pd.DataFrame) -> Trace:
 def line_figure(rows: pd.DataFrame, x: dict[str, Any], y: dict[str, Any]) -> Figure:
     """Draw a line for each value of the column ``setting``. The first is the reference."""
     settings = list(rows["setting"].unique())
-    lines = mark("line", x=x, y=y, **line_styles("setting", settings, settings[0], settings))
+    lines = mark("line", x=x, y=y, **line_styles("setting", assign_styles(settings, baseline=settings[0])))
     return Figure("study", y["title"], "", chart(rows, [lines], 220))
 
 

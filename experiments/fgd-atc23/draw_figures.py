@@ -23,7 +23,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import pandas as pd
 
 from ksched.errors import InputError
-from ksched.report.charts.figure import PALETTE, Figure, theme
+from ksched.report.charts.figure import Figure, theme
+from ksched.report.charts.styles import assign_styles
 from ksched.report.export.load_curves import FILES, KEYS
 from ksched.report.export.published import read
 
@@ -201,7 +202,7 @@ def _colour(policies: Sequence[str], *, symbol: str) -> alt.Color:
     """One colour a policy in all figures."""
     import altair as alt
 
-    scale = alt.Scale(domain=list(policies), range=[PALETTE[i % len(PALETTE)] for i in range(len(policies))])
+    scale = alt.Scale(domain=list(policies), range=[style.colour for style in assign_styles(policies).values()])
     legend = alt.Legend(orient="bottom", title=None, columns=6, symbolType=symbol, symbolStrokeWidth=3, symbolOpacity=1)
     return alt.Color("policy:N", scale=scale, legend=legend)
 

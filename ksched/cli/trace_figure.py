@@ -7,7 +7,7 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
-from ksched.report.charts.figure import PALETTE, Figure, Spec, csv_data
+from ksched.report.charts.figure import SLATE, Figure, Spec, csv_data
 from ksched.report.charts.spec import mark, number
 from ksched.traces.analysis.measures import WEEKDAYS, Jobs
 
@@ -39,13 +39,13 @@ def workload(name: str, jobs: Jobs) -> Figure:
 
 def _bars(frame: pd.DataFrame, x: Spec) -> Spec:
     y = number("y", "jobs, relative to the mean", axis={"tickCount": 4})
-    return _panel(frame, mark("bar", {"color": PALETTE[0]}, x={"field": "x", **x}, y=y))
+    return _panel(frame, mark("bar", {"color": SLATE}, x={"field": "x", **x}, y=y))
 
 
 def _curve(frame: pd.DataFrame, across: str, up: str) -> Spec:
     x = number("x", across, scale={"type": "log"}, axis={"tickCount": 5, "format": "~g"})
     y = number("y", up, scale={"domain": [0, 1]}, axis={"tickCount": 4, "format": "%"})
-    return _panel(frame, mark("line", {"color": PALETTE[0], "interpolate": "step-after"}, x=x, y=y))
+    return _panel(frame, mark("line", {"color": SLATE, "interpolate": "step-after"}, x=x, y=y))
 
 
 def _panel(frame: pd.DataFrame, layer: Spec) -> Spec:

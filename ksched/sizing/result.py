@@ -16,7 +16,9 @@ from ksched.common.encoding import printable
 from ksched.common.plugin_warnings import is_about_plugin
 from ksched.common.warning_record import Rank, WarningRecord
 from ksched.report.answer.sentences import MISMATCH
-from ksched.report.charts.figure import PALETTE, Figure, csv_data
+from ksched.report.charts.figure import TAUPE, Figure, csv_data
+from ksched.report.charts.spec import line_styles
+from ksched.report.charts.styles import assign_styles
 from ksched.report.page.numbers import listed, scale
 from ksched.sizing.targets import Point, Target
 
@@ -102,8 +104,8 @@ class Capacity:
 
         panels, curve = [], self.curve
         x = alt.X(f"{self.vary}:Q", title=self._subject, scale=alt.Scale(zero=False))
-        palette, legend = alt.Scale(range=list(PALETTE)), alt.Legend(title=None, symbolOpacity=1)
-        colour = alt.Color("policy:N", sort=list(self.answers), scale=palette, legend=legend)
+        styles = assign_styles(self.answers, baseline=self.baseline or next(iter(self.answers)))
+        lines = line_styles("policy", styles)
         for target in self.targets:
             rows = curve[curve["metric"] == target.name].assign(target=lambda f: np.where(f["meets"], "met", "missed"))
             unit = scale(target.metric.unit, target.bound)
@@ -113,16 +115,18 @@ class Capacity:
             # Overloads are orders of magnitude above the bound, and would flatten the part that matters.
             shown: Any = alt.Scale(domain=[0, 4 * bound], clamp=True) if "<" in target.relation and bound > 0 else {}
             y = alt.Y("value:Q", title=title, scale=shown)
-            base = alt.Chart(csv_data(rows), width=420, height=220).encode(x=x, color=colour)
+            base = alt.Chart(csv_data(rows), width=420, height=220).encode(x=x, color=lines["color"])
             shapes = alt.Scale(domain=["met", "missed"], range=["circle", "cross"])
             layers = (
                 base.mark_area(opacity=0.12).encode(y=alt.Y("min:Q", title=title, scale=shown), y2="max:Q"),
-                base.mark_line().encode(y=y),
+                base.mark_line().encode(y=y, strokeDash=lines["strokeDash"]),
                 base.mark_point(filled=True, opacity=1).encode(y=y, shape=alt.Shape("target:N", scale=shapes)),
-                alt.Chart(csv_data(pd.DataFrame({"value": [bound]}))).mark_rule(strokeDash=[4, 3]).encode(y=y),
+                alt.Chart(csv_data(pd.DataFrame({"value": [bound]}))).mark_rule(color=TAUPE).encode(y=y),
             )
             panels.append(alt.layer(*layers))
-        caption = "Dashed: the target. Bands: the range of the replicates. Points at the top edge lie above it."
+        caption = (
+            "Horizontal line: the target. Bands: the range of the replicates. Points at the top edge lie above it."
+        )
         return Figure("capacity", self._title, caption, alt.vconcat(*panels).to_dict())
 
     @property

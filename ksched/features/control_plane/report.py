@@ -18,7 +18,7 @@ from ksched.features.control_plane.phases import (
 )
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.curves import time_figures
-from ksched.report.charts.figure import NEUTRAL, Figure
+from ksched.report.charts.figure import CATEGORY_COLOURS, Figure
 from ksched.report.charts.spec import (
     Quantity,
     category,
@@ -89,9 +89,7 @@ LOADS = {"API requests per second": "", "etcd write latency": "ms", "Queue lengt
 """Panels of the chart of load."""
 
 
-_COLOURS = dict(
-    zip(PHASE_NAMES, ("#3f9d5b", "#d1495b", NEUTRAL, "#8a63d2", "#2aa5b8", "#e07b1a", "#2f6fde"), strict=True)
-)
+_COLOURS = dict(zip(PHASE_NAMES, CATEGORY_COLOURS, strict=False))
 
 
 _NOTABLE = 0.1

@@ -11,7 +11,7 @@ from ksched.common.accounting import states
 from ksched.common.accounting.arrays import US_PER_S
 from ksched.question import WORKFLOW_COMPLETION
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.charts.figure import PALETTE, Figure
+from ksched.report.charts.figure import SLATE, Figure
 from ksched.report.charts.spec import chart, mark, number, time_axis, tooltip
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.bounds import has_variable_run_times
@@ -115,7 +115,7 @@ def _schedule(bars: pd.DataFrame) -> Figure:
     names = {"values": list(range(len(nodes))), "labelExpr": f"{json.dumps(nodes)}[datum.value]", "grid": False}
     row = number("top", scale={"domain": [len(nodes) - 0.5, -0.5], "nice": False}, axis=names)
     details = tooltip("job", "node", begin.of("begin", "Begin"), begin.of("end", "End"))
-    style = {"fill": "#c9dbf8", "stroke": PALETTE[0], "strokeWidth": 0.7}
+    style = {"fill": "#d3e2e8", "stroke": SLATE, "strokeWidth": 0.7}
     layers = [
         mark("rect", style, x=time, x2={"field": "end"}, y=row, y2={"field": "bottom"}, tooltip=details),
         mark("text", {"color": "#23272f"}, x=time | {"field": "x"}, y=row | {"field": "y"}, text={"field": "label"}),

@@ -15,7 +15,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.difference import MetricColumn
 from ksched.report.answer.differences import shown_bound
 from ksched.report.charts.curves import DEMAND, time_figures
-from ksched.report.charts.figure import NEUTRAL, Figure, Spec
+from ksched.report.charts.figure import TAUPE, Figure, Spec
 from ksched.report.charts.spec import Quantity, band_note, chart, policy_lines, time_axis
 from ksched.report.data import weighed_nodes
 from ksched.report.data.measured_time import stated_end_us
@@ -49,7 +49,7 @@ def in_use(comparison: Comparison, workload: str) -> list[Figure]:
     nodes = MetricColumn(NODES_IN_USE, "", "")
     has_bound = weight == "nodes" and not math.isnan(shown_bound(comparison, workload, nodes))
     if has_bound:
-        note = f"The grey area is the lower bound: the demand, rounded up to whole nodes. {note}"
+        note = f"The shaded area is the lower bound: the demand, rounded up to whole nodes. {note}"
     figures = _over_time(comparison, workload, weighed_nodes.in_use, weight, "in use", note)
     if figures and has_bound:
         _add_bound(figures[0], comparison, workload, _end_us(comparison, workload))
@@ -142,8 +142,8 @@ def _layer(points: pd.DataFrame, kind: str, style: Spec, **channels: Spec) -> Sp
 
 def _add_record(figure: Figure, points: pd.DataFrame) -> None:
     # A figure's file has no caption, so the marks are named in place.
-    label = {"text": "record", "color": NEUTRAL, "baseline": "top", "align": "right", "dy": 6}
-    figure.spec["layer"].append(_layer(points, "point", {"color": NEUTRAL, "size": 22, "strokeWidth": 1}))
+    label = {"text": "record", "color": TAUPE, "baseline": "top", "align": "right", "dy": 6}
+    figure.spec["layer"].append(_layer(points, "point", {"color": TAUPE, "size": 22, "strokeWidth": 1}))
     figure.spec["layer"].append(_layer(points[-1:], "text", label))
 
 
@@ -154,8 +154,8 @@ def _add_bound(figure: Figure, comparison: Comparison, workload: str, end_us: in
     bounds = series.binned(comparison, workload, "pods", {"Fewest nodes": ""}, curve, until=lambda ends: end_us)
     bound = bounds[bounds["policy"] == comparison.baseline].groupby("x")["value"].mean().reset_index()
     bound["x"] /= time_axis(float(bound["x"].max())).factor
-    figure.spec["layer"].insert(0, _layer(bound, "area", {"color": NEUTRAL, "opacity": 0.2}))
-    label = {"text": "lower bound", "color": NEUTRAL, "baseline": "bottom", "dy": -3}
+    figure.spec["layer"].insert(0, _layer(bound, "area", {"color": TAUPE, "opacity": 0.2}))
+    label = {"text": "lower bound", "color": TAUPE, "baseline": "bottom", "dy": -3}
     middle = pd.DataFrame({"x": [bound["x"].median()]})
     figure.spec["layer"].append(_layer(middle, "text", label, y={"value": "height"}))
 

@@ -15,7 +15,7 @@ from ksched.report.answer.columns import HEADLINES, column_name, headline_column
 from ksched.report.answer.differences import is_marked_incomparable
 from ksched.report.answer.leaders import ranks
 from ksched.report.answer.sentences import VERDICT_NAMES
-from ksched.report.charts.figure import NEUTRAL, VERDICT_COLOURS, Figure, Spec
+from ksched.report.charts.figure import NEUTRAL, SLATE, VERDICT_COLOURS, Figure, Spec
 from ksched.report.charts.spec import (
     Quantity,
     category,
@@ -51,7 +51,6 @@ _SHAPES = {
 _RESULTS = VERDICT_NAMES | {"undecided": "no verdict"}  # not significant, or with an objection
 MAX_PANELS = 36
 """Maximum number of panels; the matrix covers more workloads."""
-_AHEAD = "#2f6fde"
 
 
 def over_workloads(comparison: Comparison) -> list[Figure]:
@@ -196,7 +195,7 @@ def rank_plot(comparison: Comparison) -> list[Figure]:
         "not significantly worse" if rank - first <= found.critical_difference else "significantly worse"
         for rank in found.ranks
     ]
-    shade = mapped("standing", {"not significantly worse": _AHEAD, "significantly worse": NEUTRAL}, "circle")
+    shade = mapped("standing", {"not significantly worse": SLATE, "significantly worse": NEUTRAL}, "circle")
     x = number(
         "rank", f"Mean rank in {column_name(comparison, column)} (1 is best)", scale={"zero": False, "padding": 8}
     )
@@ -235,7 +234,7 @@ def by_seed(comparison: Comparison, workload: str) -> list[Figure]:
         # A count over all windows is no summary of the counts in each.
         is_total = workload in comparison.continuous | comparison.separate and _is_count(comparison, column)
         if not is_total and selected["value"].nunique() > 1 and len(panels) < MAX_RUN_PANELS:
-            panels[column] = _runs_panel(comparison, workload, selected, column)
+            panels[column] = _runs_panel(comparison, workload, selected, column, f"panel{len(panels)}")
     if not panels:
         return []
     caption = "Dot: one run; bar: the mean."
@@ -268,13 +267,13 @@ def _ordered_columns(comparison: Comparison, workload: str) -> list[MetricColumn
     return [*first, *(c for c in columns if c not in first)]
 
 
-def _runs_panel(comparison: Comparison, workload: str, rows: pd.DataFrame, column: MetricColumn) -> Spec:
+def _runs_panel(comparison: Comparison, workload: str, rows: pd.DataFrame, column: MetricColumn, name: str) -> Spec:
     definition = comparison.metrics[column.metric]
     value = metric_quantity(comparison, column, "value")
     frame = rows[["policy", "seed", "value"]].assign(value=rows["value"] / value.factor)
     frame["mean"] = [comparison.mean(p, workload, column.metric, column.part) / value.factor for p in frame["policy"]]
     present = ordered(list(frame["policy"]), comparison.policies)
-    shade = policy_colour(comparison, present) | {"legend": None}
+    shade = policy_colour(comparison, present)
     y = category("policy", present, axis={"ticks": False, "domain": False})
     title = ", ".join(part for part in (value.axis_unit, _BETTER.get(definition.better, "")) if part)
     x = number("value", title, axis={"tickCount": 4}, scale={"padding": 8})
@@ -283,8 +282,8 @@ def _runs_panel(comparison: Comparison, workload: str, rows: pd.DataFrame, colum
         mark("tick", {"thickness": 2, "size": 20}, x=x | {"field": "mean"}, y=y, color=shade),
         mark("circle", {"size": 70, "opacity": 0.55}, x=x, y=y, color=shade, tooltip=details),
     ]
-    name = capitalised(column_name(comparison, column))
-    return chart(frame, layers, max(48, 26 * len(present))) | {"width": 240, "title": name}
+    heading = capitalised(column_name(comparison, column))
+    return chart(frame, layers, max(48, 26 * len(present)), name=name) | {"width": 240, "title": heading}
 
 
 def failures(comparison: Comparison, frame: pd.DataFrame) -> Figure:
@@ -297,7 +296,7 @@ def failures(comparison: Comparison, frame: pd.DataFrame) -> Figure:
     y = category("policy", present)
     details = tooltip("policy", "reason", pods, pods.of("lo", "Minimum"), pods.of("hi", "Maximum"))
     layers = [
-        mark("bar", x=x, y=y, color=policy_colour(comparison, present) | {"legend": None}, tooltip=details),
+        mark("bar", x=x, y=y, color=policy_colour(comparison, present), tooltip=details),
         mark("rule", {"color": NEUTRAL}, x=x | {"field": "lo"}, x2={"field": "hi"}, y=y),
     ]
     spec = chart(frame, layers, 20 * len(present), panels="reason")

@@ -10,7 +10,7 @@ import pandas as pd
 
 from ksched.common import features
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.charts.figure import NEUTRAL, Figure
+from ksched.report.charts.figure import TAUPE, Figure
 from ksched.report.charts.spec import (
     Quantity,
     band_note,
@@ -78,8 +78,8 @@ def progress(comparison: Comparison, workload: str, curves: pd.DataFrame, measur
         caption += " It is above zero in the empty cluster, since some pods never fit some nodes."
         frame["empty"] = curves["empty"]
         level = number("empty", y.title, aggregate="mean")
-        label = {"text": "empty cluster", "color": NEUTRAL, "align": "right", "baseline": "bottom", "dy": -5}
-        layers.append(mark("rule", {"color": NEUTRAL, "strokeWidth": 0.8}, where="datum.empty > 0", y=level))
+        label = {"text": "empty cluster", "color": TAUPE, "align": "right", "baseline": "bottom", "dy": -5}
+        layers.append(mark("rule", {"color": TAUPE, "strokeWidth": 0.8}, where="datum.empty > 0", y=level))
         layers.append(mark("text", label, where="datum.empty > 0", x={"value": "width"}, y=level))
     spec = chart(frame, layers, 180, panels="resource", independent="" if timed else "xy" if trimmed else "x")
     if timed:

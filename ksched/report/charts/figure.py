@@ -18,13 +18,17 @@ from ksched.report.charts.printing import COLUMN_WIDTH, for_print, sized
 Spec = dict[str, Any]
 
 NEUTRAL = "#868c98"
-PALETTE = [
-    "#2f6fde", "#e07b1a", "#1f9d74", "#c2408f", "#8a63d2", "#c9a227", "#d64545", "#2aa5b8", "#7a8b2a", "#a0653a",
-    "#5b8ff0", "#f0a860", "#5cc4a0", "#e07fb8", "#b399ea", "#e0c766", "#ea8585", "#6fcbd8", "#adbd5c", "#c99a76",
-]  # fmt: skip
+SLATE = "#4d8499"
+TAUPE = "#9a7b6b"
+"""For a bound, a limit or a record beside the policies, where grey would be the baseline."""
+_MAUVE = "#8d76a0"
+CATEGORY_COLOURS = (
+    SLATE, "#d3a688", "#5f8a5b", "#b8657a", "#9db3d1", "#8a7d3f", _MAUVE, "#9cbf9f", TAUPE, "#d6a3b4",
+)  # fmt: skip
+"""For whatever is no policy. They are muted, and those of the policies, in styles.py, are bright."""
 VERDICT_COLOURS = {
-    "better": "#17916a", "worse": "#d9480f", "higher": "#2f6fde", "lower": "#2f6fde",
-    "undecided": NEUTRAL, "untested": NEUTRAL, "exploratory": "#8a63d2", "equal": NEUTRAL, "incomparable": "#b58900",
+    "better": "#17916a", "worse": "#d9480f", "higher": SLATE, "lower": SLATE,
+    "undecided": NEUTRAL, "untested": NEUTRAL, "exploratory": _MAUVE, "equal": NEUTRAL, "incomparable": "#b58900",
     "trade-off": "#b58900",
 }  # fmt: skip
 _RESOURCES = re.compile(rb"(?:^[ ]*/\w+ \d+ 0 R\n){2,}", re.MULTILINE)

@@ -22,6 +22,7 @@ from ksched.report.charts.spec import (
     tooltip,
     with_note,
 )
+from ksched.report.charts.styles import category_styles
 from ksched.report.data.occupancy import node_intervals
 from ksched.report.metrics.registry import RESOURCE_NAMES
 from ksched.report.page.numbers import MINUS, Change, capitalised, size_text
@@ -80,7 +81,7 @@ def _node_curves(use: NodeUse, time: Quantity, x: Spec, load: Quantity) -> tuple
     frame = use.cells[["policy", "allocated"]].assign(x=(use.cells["bin"] + 0.5) * use.width / time.factor)
     frame["node"] = [use.labels[row] for row in use.cells["row"]]
     y = load.channel(axis={"tickCount": 3})
-    styles = line_styles("node", use.labels, use.labels[0], use.labels)
+    styles = line_styles("node", category_styles(use.labels))
     details = tooltip("policy", "node", time, load)
     lines = mark("line", {"strokeWidth": 1.6}, x=x, y=y, tooltip=details, **styles)
     caption = f"One line per node ({use.replicate}). The closer they are, the better the balance."

@@ -3,58 +3,49 @@
 from __future__ import annotations
 
 import json
-import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from itertools import cycle
 
 from ksched.report.charts.figure import Spec
-from ksched.report.charts.spec import line_styles
+from ksched.report.charts.spec import colour_channel, line_styles, mapped
+from ksched.report.charts.styles import Polygon, Style
 
-Polygon = Sequence[tuple[float, float]]
-
-
-def _regular(corners: int, turn_degrees: float, radii: Sequence[float] = (1.25,)) -> Polygon:
-    """Return a regular polygon around the origin; with two radii, a star."""
-    angles = [math.radians(turn_degrees + 360 * corner / corners) for corner in range(corners)]
-    return [(radius * math.sin(a), -radius * math.cos(a)) for a, radius in zip(angles, cycle(radii))]
-
-
-_CIRCLE = _regular(16, 0, [1.0])
-_MARKERS = (
-    _regular(4, 45),
-    _regular(3, 0, [1.4]),
-    _regular(4, 0),
-    _regular(3, 180, [1.4]),
-    _regular(10, 0, [1.5, 0.65]),
-    _regular(3, 90, [1.4]),
-    _regular(3, 270, [1.4]),
-)
-"""Their number shares no factor with that of the dashes, so that the combinations repeat late."""
 _SYMBOL_RADIUS = 13
 """Half the length of a legend's line, in pixels."""
 _MARKER_RADIUS = 3
 _LINE_RADIUS = 0.65
 
 
-def marked_line_styles(field: str, names: Sequence[str], baseline: str, present: Sequence[str]) -> Spec:
+def point_styles(field: str, styles: Mapping[str, Style]) -> Spec:
+    """Return the channels ``color`` and ``shape``, which share a legend."""
+    shapes = {name: marker_path(style) for name, style in styles.items()}
+    # The dashes of another layer's lines would otherwise fray the legend's symbols.
+    colour = colour_channel(field, styles, "circle", symbolDash=[1, 0])
+    return {"color": colour, "shape": mapped(field, shapes, "circle")}
+
+
+def marked_line_styles(field: str, styles: Mapping[str, Style]) -> Spec:
     """Add the channel ``shape`` to :func:`line_styles`, and its markers to their legend."""
-    styles = line_styles(field, names, baseline, present)
-    shown = styles["color"]["scale"]["domain"]
-    others = [name for name in names if name != baseline]
-    markers = [_CIRCLE if name == baseline else _MARKERS[others.index(name) % len(_MARKERS)] for name in shown]
+    channels = line_styles(field, styles)
+    shown = list(styles)
 
     # Vega-Lite's own symbol is either a line or a marker.
-    symbols = list(map(_symbol, markers, styles["strokeDash"]["scale"]["range"]))
+    symbols = [_symbol(style.marker, style.dash) for style in styles.values()]
     legend = {
         "symbolType": _lookup("datum.value", shown, symbols),
         "symbolFillColor": {"expr": "scale('color', datum.value)"},
         "symbolSize": (2 * _SYMBOL_RADIUS) ** 2,
         "symbolStrokeWidth": 0,
     }
-    for channel in styles.values():
+    for channel in channels.values():
         channel["legend"] |= legend
     # A scale of shapes would replace the legend's symbols.
-    return styles | {"shape": {"value": _lookup(f"datum.{field}", shown, list(map(_path, markers)))}}
+    return channels | {"shape": {"value": _lookup(f"datum.{field}", shown, list(map(marker_path, styles.values())))}}
+
+
+def marker_path(style: Style) -> str:
+    """Return a style's marker as the shape of a point."""
+    return _path(style.marker)
 
 
 def _lookup(name: str, names: Sequence[str], paths: Sequence[str]) -> Spec:
@@ -70,7 +61,7 @@ def _symbol(marker: Polygon, dashes: Sequence[float]) -> str:
         if left >= _SYMBOL_RADIUS:
             break
         right = min(left + dash, _SYMBOL_RADIUS)
-        corners = [(left, -_LINE_RADIUS), (right, -_LINE_RADIUS), (right, _LINE_RADIUS), (left, _LINE_RADIUS)]
+        corners = ((left, -_LINE_RADIUS), (right, -_LINE_RADIUS), (right, _LINE_RADIUS), (left, _LINE_RADIUS))
         path += _path(corners, 1 / _SYMBOL_RADIUS)
         left = right + gap
     return path

@@ -13,12 +13,12 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.difference import MetricColumn
 from ksched.report.answer.columns import column_name
 from ksched.report.answer.differences import is_of_subset
-from ksched.report.charts.figure import NEUTRAL, PALETTE, Spec, csv_data
+from ksched.report.charts.figure import Spec, csv_data
+from ksched.report.charts.styles import PolicyStyles, Style
+from ksched.report.charts.ticks import with_zero_label
 from ksched.report.page.numbers import Scale, capitalised, scale, with_unit
 from ksched.report.page.tables import OTHER_PODS, column_scale
 
-DASHES = ([6, 2.5], [1.5, 2], [7, 2, 1.5, 2], [3, 3], [12, 3], [6, 2, 1.5, 2, 1.5, 2], [1.5, 5], [10, 2, 4, 2])
-"""Dash patterns that distinguish lines in greyscale. The baseline is solid."""
 _TIME_AXES = ((172_800, 86_400, "days"), (7_200, 3_600, "hours"), (300, 60, "minutes"))
 """The shortest axis that has a unit, and that unit's seconds and name."""
 
@@ -149,15 +149,23 @@ def with_note(spec: Spec, *sentences: str) -> Spec:
     return spec | {"title": {"text": [text], "offset": 8, **style}}
 
 
-def chart(frame: pd.DataFrame, layers: Sequence[Spec], height: int, *, panels: str = "", independent: str = "") -> Spec:
+def chart(
+    frame: pd.DataFrame, layers: Sequence[Spec], height: int, *, panels: str = "", independent: str = "", name: str = ""
+) -> Spec:
     """Assemble a chart as wide as the page.
 
     Args:
         panels: The column whose values get one panel each.
         independent: The axes ("x", "y" or "xy") that each panel scales by itself.
+        name: Sets a chart without panels apart from the others that it is joined with.
     """
     frame, layers = _with_tooltips(frame, layers)
+    for axis in "xy":
+        owner = "child" if panels and axis in independent else name
+        layers = with_zero_label(frame, layers, axis, scale=f"{owner}_{axis}" if owner else axis)
     view = {"layer": layers, "width": 800, "height": height}
+    if name:
+        view["name"] = name
     if not panels:
         return {"data": csv_data(frame), **view}
     facet = category(panels, frame[panels].unique())
@@ -195,26 +203,29 @@ def _with_tooltips(frame: pd.DataFrame, layers: Sequence[Spec]) -> tuple[pd.Data
     return frame.assign(**texts), completed
 
 
-def line_styles(field: str, names: Sequence[str], baseline: str, present: Iterable[str]) -> Spec:
-    """Return the channels ``color`` and ``strokeDash``, styling each line by its position in ``names``."""
-    position = {name: i for i, name in enumerate(name for name in names if name != baseline)}
-    shown = sorted(set(present), key=names.index)
+def colour_channel(field: str, styles: Mapping[str, Style], symbol: str | None, **legend: Any) -> Spec:
+    """Define the channel that gives each value the colour of its style."""
+    return mapped(field, {name: style.colour for name, style in styles.items()}, symbol, **legend)
 
-    def channel(styles: Sequence[Any], of_baseline: Any) -> Spec:
-        chosen = {name: of_baseline if name == baseline else styles[position[name] % len(styles)] for name in shown}
-        return mapped(field, chosen, "stroke", symbolSize=450, symbolStrokeWidth=1.6)
 
-    return {"color": channel(PALETTE, NEUTRAL), "strokeDash": channel(DASHES, [10_000, 0])}
+def line_styles(field: str, styles: Mapping[str, Style]) -> Spec:
+    """Return the channels ``color`` and ``strokeDash``, which share a legend."""
+    legend = {"symbolSize": 450, "symbolStrokeWidth": 1.6}
+    dashes = {name: list(style.dash) for name, style in styles.items()}
+    return {
+        "color": colour_channel(field, styles, "stroke", **legend),
+        "strokeDash": mapped(field, dashes, "stroke", **legend),
+    }
 
 
 def policy_styles(comparison: Comparison, frame: pd.DataFrame) -> Spec:
-    """Return the line styles of the policies in ``frame``, which are the same in every figure."""
-    return line_styles("policy", comparison.policies, comparison.baseline, frame["policy"].unique())
+    """Return the line styles of the policies in ``frame``."""
+    return line_styles("policy", PolicyStyles(comparison).of_policies(frame["policy"].unique()))
 
 
 def policy_colour(comparison: Comparison, present: Iterable[str]) -> Spec:
-    """Return the colour channel of the policies in ``present``."""
-    return dict(line_styles("policy", comparison.policies, comparison.baseline, present)["color"])
+    """Return the colour channel of the policies in ``present``, for a chart whose rows name them."""
+    return colour_channel("policy", PolicyStyles(comparison).of_policies(present), None)
 
 
 def band_note(frame: pd.DataFrame) -> str:

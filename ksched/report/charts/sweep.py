@@ -13,13 +13,11 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.difference import MetricColumn
 from ksched.report.answer.columns import HEADLINES, heading, other_primary_columns, rows_of
 from ksched.report.charts.figure import VERDICT_COLOURS, Figure, Spec
-from ksched.report.charts.markers import marked_line_styles
+from ksched.report.charts.markers import marked_line_styles, marker_path
 from ksched.report.charts.spec import (
-    DASHES,
     Quantity,
     chart,
     interval_name,
-    line_styles,
     mark,
     number,
     scaled,
@@ -27,14 +25,14 @@ from ksched.report.charts.spec import (
     tooltip,
     with_note,
 )
+from ksched.report.charts.styles import BASELINE, MAX_LINES, PolicyStyles
 from ksched.report.page.numbers import rounds_away, scale, with_unit
 from ksched.report.page.tables import column_scale
 from ksched.report.views.sweep_points import changes_workload, sweep
 
 GUARDRAILS = "guardrails"
 """The name of the figure with the other metrics of a grid."""
-_MAX_LINES = len(DASHES)
-"""The lines of a panel besides the baseline's. More are divided among several panels."""
+_MARKER = {"filled": True, "size": 55, "opacity": 1}
 _WIDE_RATIO = 20
 """Ratio of largest to smallest value from which the x axis is logarithmic."""
 _MIN_VISIBLE_GAP = 0.1
@@ -160,7 +158,7 @@ def _curves(
     x, swept = _x_encoding(axis, axis_scales(comparison.results)[axis].unit, data["x"].tolist())
     y = number("y", y_title, scale={"zero": False, "padding": 8, "nice": False}, axis={"tickCount": 5})
     lines = list(dict.fromkeys(data["line"]))
-    styles = marked_line_styles("line", _in_policy_order(comparison, lines), comparison.baseline, lines)
+    styles = _line_channels(comparison, axis, data)
     if len(lines) == 1:
         styles["color"]["legend"] = styles["strokeDash"]["legend"] = None
     colour = styles["color"]
@@ -172,27 +170,27 @@ def _curves(
         bands = f"Bands: {comparison.baseline} plus the {interval_name(comparison)}."
         notes.insert(0, f"Points: the values in the tables. {bands}")
     details = tooltip(line="Policy") + tooltip(swept, "metric", text="Value", interval=band_name)
-    marker = {"filled": True, "size": 55, "opacity": 1}
     interval: Spec = {"x": x, "y": y | {"field": "lo"}, "y2": {"field": "hi"}, "color": colour}
     # Overlapping bands add up, and must stay lighter than the lines in greyscale.
     band = {"opacity": min(0.14, 0.5 / len(lines))}
     layers = [
         mark("area", band, where="datum.has_interval", **interval),
         mark("line", {"strokeWidth": 1.8}, x=x, y=y, color=colour, strokeDash=styles["strokeDash"]),
-        mark("point", marker, where="datum.swept", x=x, y=y, color=colour, shape=styles["shape"], tooltip=details),
+        mark("point", _MARKER, where="datum.swept", x=x, y=y, color=colour, shape=styles["shape"], tooltip=details),
     ]
     if not data["has_interval"].all():  # a band would then hide which points have one, or lack a second point
         layers.insert(1, mark("rule", {"strokeWidth": 1.2, "opacity": 0.6}, where="datum.has_interval", **interval))
     if axis in comparison.compared:  # otherwise the baseline is a line of its own
-        diamond = {"shape": "diamond", "filled": True, "size": 150, "opacity": 1}
-        layers.append(mark("rule", {"strokeDash": [4, 3]}, where="datum.baseline", y=y, color=colour))
-        layers.append(mark("point", diamond, where="datum.baseline", x=x, y=y, color=colour))
+        large = _MARKER | {"shape": marker_path(BASELINE), "color": BASELINE.colour, "size": 150}
+        layers.append(mark("rule", {"color": BASELINE.colour}, where="datum.baseline", y=y))
+        layers.append(mark("point", large, where="datum.baseline", x=x, y=y))
     for flag, shape in (("less_work", "circle"), ("objection", "square")):
         if data[flag].any():
             outline = {"shape": shape, "size": 260, "color": VERDICT_COLOURS["incomparable"]}
             layers.append(mark("point", outline, where=f"datum.{flag}", x=x, y=y))
 
-    data = _divided(data.assign(x=data["x"] / swept.factor), comparison.baseline).drop(columns="setting")
+    data = _divided(data.assign(x=data["x"] / swept.factor), comparison.baseline)
+    data = data.drop(columns=["policy", "setting"])
     if not any(data["panel"]):
         return with_note(chart(data, layers, height) | {"width": 620}, *notes)
     spec = chart(data, layers, height, panels="panel", independent="" if shares_y else "y")
@@ -200,15 +198,18 @@ def _curves(
     return with_note(spec, *notes)
 
 
-def _in_policy_order(comparison: Comparison, lines: Sequence[str]) -> Sequence[str]:
-    """Return the names by whose order lines are styled, so that a policy looks the same in every figure."""
-    return comparison.policies if set(lines) <= set(comparison.policies) else lines
+def _line_channels(comparison: Comparison, axis: str, points: pd.DataFrame) -> Spec:
+    """Return the channels that draw each line as its policy or, along variants, as their family."""
+    assigned = PolicyStyles(comparison)
+    first = points.drop_duplicates("line")
+    styles = {row["line"]: assigned.of_family(row["policy"], [axis]) for row in first.to_dict("records")}
+    return marked_line_styles("line", styles)
 
 
 def _divided(data: pd.DataFrame, baseline: str) -> pd.DataFrame:
     """Divide panels that have too many lines into several, each of which has the baseline."""
     lines = [line for line in dict.fromkeys(data["line"]) if line != baseline]
-    count = math.ceil(len(lines) / _MAX_LINES)
+    count = math.ceil(len(lines) / MAX_LINES)
     if count <= 1:
         return data
     size = math.ceil(len(lines) / count)
@@ -225,7 +226,7 @@ def _caption(comparison: Comparison, axis: str, data: pd.DataFrame) -> str:
     if changes_workload(comparison, axis):
         sentences = _describe_bands(comparison, data)
     elif axis in comparison.compared:
-        sentences = [f"Diamond and dashed line: the baseline, {comparison.baseline}."]
+        sentences = [f"Grey circle and line: the baseline, {comparison.baseline}."]
     else:
         sentences = [f"Every point is paired with {comparison.baseline}."]
     if data["less_work"].any():
@@ -266,16 +267,15 @@ def _crossing_figure(comparison: Comparison, axis: str, axis_scale: AxisScale) -
         return []
     column = comparison.answer.column
     frame, title = _in_table_unit(comparison, sweep(comparison, axis, [column]), column)
-    lines = list(dict.fromkeys(frame["line"]))
     x, swept = _x_encoding(axis, axis_scale.unit, frame["x"].tolist())
     data = frame[["line", "setting", "swept", "text", "y"]].assign(x=frame["x"] / swept.factor)
     y = number("y", title, scale=_scale(data["y"].tolist()), axis={"tickCount": 5, "grid": False})
-    styles = line_styles("line", lines, comparison.baseline, lines)
+    styles = _line_channels(comparison, axis, frame)
+    colour = styles["color"]
     details = tooltip(line="Policy") + tooltip(swept, text=column.title)
-    dot = {"size": 55, "opacity": 1}
     layers = [
-        mark("line", {"strokeWidth": 1.6}, x=x, y=y, **styles),
-        mark("circle", dot, where="datum.swept", x=x, y=y, color=styles["color"], tooltip=details),
+        mark("line", {"strokeWidth": 1.6}, x=x, y=y, color=colour, strokeDash=styles["strokeDash"]),
+        mark("point", _MARKER, where="datum.swept", x=x, y=y, color=colour, shape=styles["shape"], tooltip=details),
     ]
     caption = f"Means; the sweep of {axis} has the intervals."
     positions = axis_scale.positions

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import itertools
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -17,12 +17,13 @@ from ksched.report.answer.columns import columns_of
 from ksched.report.answer.differences import bar_of, differs_visibly, shown_bound
 from ksched.report.answer.guardrails import reference_size, trade_off_metrics
 from ksched.report.answer.selection import by_swept_policy, swept_values
-from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure, Spec
-from ksched.report.charts.spec import Quantity, chart, mapped, mark, scaled, subset_note, tooltip, with_note
+from ksched.report.charts.figure import TAUPE, Figure, Spec
+from ksched.report.charts.markers import point_styles
+from ksched.report.charts.spec import Quantity, chart, line_styles, mark, scaled, subset_note, tooltip, with_note
+from ksched.report.charts.styles import PolicyStyles, Style, assign_styles
 from ksched.report.page.numbers import Scale, listed
 from ksched.report.page.tables import column_scale
 
-_SHAPES = ("circle", "square", "triangle-up", "diamond", "triangle-down", "cross", "triangle-right", "triangle-left")
 _LABEL_SIZE = (0.12, 0.07)
 """The width and height of a short label, as shares of the axes. Points that are closer share one."""
 
@@ -73,13 +74,13 @@ def trade_off(
     value_axis, value_factor = _axis(comparison, workload, answer)
 
     points = []
-    colours = {}
+    assigned = PolicyStyles(comparison)
+    styles = {}
     for name, variants in by_swept_policy(comparison, means).items():
         axes = list(swept_values(comparison, variants[0], workload))
         legend = f"{name}, by {listed(axes)}" if axes else name
-        # A policy has the same colour as in the other figures.
-        position = comparison.policies.index(variants[0])
-        colours[legend] = PALETTE[(position - 1) % len(PALETTE)] if position else NEUTRAL
+        # Without an axis of policies, each variant is a group of its own.
+        styles[legend] = assigned.of_family(variants[0], () if name == variants[0] else axes)
         for policy in variants:
             label = "/".join(swept_values(comparison, policy, workload).values())
             bar = _bar_text(bar_of(comparison, policy, workload, answer))
@@ -90,7 +91,7 @@ def trade_off(
     bound = math.nan
     if comparison.metrics[answer.metric].topic == "cost":
         bound = shown_bound(comparison, workload, answer) / value_factor
-    figure = trade_off_figure(title, points, cost_axis, value_axis, colours=list(colours.values()), bound=bound)
+    figure = trade_off_figure(title, points, cost_axis, value_axis, styles=styles, bound=bound)
     for metric, limit in _broken_limits(comparison, workload)[:1]:
         if metric == cost.metric:
             figure.spec["layer"] += _limit_marks(limit / cost_factor)
@@ -110,9 +111,9 @@ def _broken_limits(comparison: Comparison, workload: str) -> list[tuple[str, flo
 
 
 def _limit_marks(limit: float) -> list[Spec]:
-    label = {"text": "limit", "color": NEUTRAL, "align": "left", "baseline": "top", "dx": 4}
+    label = {"text": "limit", "color": TAUPE, "align": "left", "baseline": "top", "dx": 4}
     return [
-        mark("rule", {"strokeDash": [4, 4], "color": NEUTRAL}, where="!datum.order", x={"datum": limit}),
+        mark("rule", {"strokeDash": [4, 4], "color": TAUPE}, where="!datum.order", x={"datum": limit}),
         mark("text", label, where="!datum.order", x={"datum": limit}, y={"value": 0}),
     ]
 
@@ -168,18 +169,22 @@ def trade_off_figure(
     cost: Axis,
     value: Axis,
     *,
-    colours: Sequence[str] = (NEUTRAL, *PALETTE),
+    styles: Mapping[str, Style] | None = None,
     bound: float = math.nan,
 ) -> Figure:
-    """Draw points, with a line through the variants of each policy, and the lower ``bound`` of the value if given."""
+    """Draw points, with a line through the variants of each policy, and the lower ``bound`` of the value if given.
+
+    Without ``styles``, the first policy is the baseline.
+    """
     frame = pd.DataFrame(points).drop(columns="bar").reset_index(names="order")
     frame["standing"] = [_standing(point, points, cost, value) for point in points]
     # A label faces away from the other kind of point, where there is more space.
     frame["is_below"] = ((frame["standing"] == "not dominated") == (value.better == "lower")).astype(int)
     frame["text"] = _labels(points, frame["is_below"].tolist())
-    policies = list(frame["policy"].unique())
-    colour = mapped("policy", dict(zip(policies, itertools.cycle(colours))), "circle")
-    shape = mapped("policy", dict(zip(policies, itertools.cycle(_SHAPES))), "circle")
+    styles = styles or assign_styles(frame["policy"], baseline=points[0].policy)
+    look = point_styles("policy", styles)
+    colour = look["color"]
+    dashes = line_styles("policy", styles)["strokeDash"] | {"legend": None}
     across = cost.quantity("cost")
     up = value.quantity("value")
     x = _channel(across, frame["cost"].tolist())
@@ -188,11 +193,11 @@ def trade_off_figure(
     frame["name"] = [": ".join(filter(None, [point.policy, point.label])) for point in points]
     details = tooltip(name="Policy") + tooltip(up, across, "standing")
     style = {"size": 110, "opacity": 1, "strokeWidth": 1.6}
-    channels = {"x": x, "y": y, "color": colour, "shape": shape, "tooltip": details}
+    channels = {"x": x, "y": y, "tooltip": details, **look}
     layers = [
         mark("point", style | {"filled": True}, where="datum.standing == 'not dominated'", **channels),
         mark("point", style, where="datum.standing != 'not dominated'", **channels),
-        mark("line", {"strokeWidth": 1, "opacity": 0.5}, x=x, y=y, color=colour, order={"field": "order"}),
+        mark("line", {"strokeWidth": 1}, x=x, y=y, color=colour, strokeDash=dashes, order={"field": "order"}),
     ]
     for is_below, dx, dy in ((1, -4, 10), (0, 3, -10)):
         where = f"datum.text && datum.is_below == {is_below}"
@@ -207,8 +212,8 @@ def trade_off_figure(
     if hollow:
         x["axis"]["title"] = [across.title, f"Hollow: {' or '.join(hollow)}"]
     if not math.isnan(bound):
-        layers.append(mark("rule", {"strokeDash": [4, 4], "color": NEUTRAL}, where="!datum.order", y={"datum": bound}))
-        label = {"text": "lower bound", "color": NEUTRAL, "align": "right", "baseline": "bottom", "dy": -2}
+        layers.append(mark("rule", {"strokeDash": [4, 4], "color": TAUPE}, where="!datum.order", y={"datum": bound}))
+        label = {"text": "lower bound", "color": TAUPE, "align": "right", "baseline": "bottom", "dy": -2}
         layers.append(mark("text", label, where="!datum.order", x={"value": "width"}, y={"datum": bound}))
     return Figure("trade_off", title, caption, chart(frame, layers, 260))
 

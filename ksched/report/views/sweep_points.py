@@ -33,7 +33,9 @@ class _Point(NamedTuple):
     diff: float = 0.0
 
 
-_COLUMNS = ["line", "setting", "x", "metric", "part", *_Point._fields, "less_work", "swept", "text", "interval"]
+_COLUMNS = [
+    "policy", "line", "setting", "x", "metric", "part", *_Point._fields, "less_work", "swept", "text", "interval",
+]  # fmt: skip
 
 
 def changes_workload(comparison: Comparison, axis: str) -> bool:
@@ -49,7 +51,8 @@ def is_grid(comparison: Comparison) -> bool:
 def sweep(comparison: Comparison, axis: str, columns: Sequence[MetricColumn]) -> pd.DataFrame:
     """Return one row for each cell of the grid and metric, with these columns:
 
-    - ``line`` names the policy, ``setting`` the values of the workload's other axes, and ``x`` is that of ``axis``.
+    - ``line`` names the ``policy`` or, along variants, its family.
+    - ``setting`` names the values of the workload's other axes, and ``x`` is that of ``axis``.
     - ``y`` is the cell's value in the tables, and ``lo`` and ``hi`` its band, or equal to it without ``has_interval``.
       Along workloads, the band is the value's 95% CI. Along variants, it is that of the test, added to the baseline.
     - ``diff`` is a variant's difference from the baseline, over the jobs that both have.
@@ -71,7 +74,9 @@ def sweep(comparison: Comparison, axis: str, columns: Sequence[MetricColumn]) ->
             continue
         # A policy that does not use the axis has the same result at all its values.
         values = [cell[axis]] if axis in cell else comparison.results.axes[axis]
-        line = joined(cell, [name for name in line_axes if name in cell]) or comparison.baseline
+        line = joined(cell, [name for name in line_axes if name in cell])
+        if not line:  # there is only one
+            line = policy if changes_workload(comparison, axis) else cell.get(POLICY_AXIS, f"by {axis}")
         setting = ", ".join(labelled(name, cell[name]) for name in setting_axes)
         less_work = int(bool(comparison.shortfalls(policy, workload)))
         for column in columns:
@@ -84,7 +89,7 @@ def sweep(comparison: Comparison, axis: str, columns: Sequence[MetricColumn]) ->
                 shown = scale_of(column, workload)
                 band = f"{shown.plain(point.lo)} to {shown.value(point.hi)}" if point.has_interval else "none"
                 rest = (column.metric, column.part, *point, less_work, int(axis in cell), shown.value(point.y), band)
-                rows += [(line, setting, positions[value], *rest) for value in values]
+                rows += [(policy, line, setting, positions[value], *rest) for value in values]
 
     frame = pd.DataFrame(rows, columns=_COLUMNS)
     order = frame.groupby("line", sort=False).ngroup()

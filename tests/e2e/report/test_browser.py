@@ -224,6 +224,43 @@ def test_the_gantt_chart_opens_on_the_studied_policy_and_works_by_keyboard(page,
     assert starts[1] > starts[0]
 
 
+def test_the_wheel_scrolls_past_the_gantt_chart_until_that_is_zoomed(page, reports):
+    visit(page, reports["plugin"], "#section-gantt-chart")
+    canvas = page.locator(".gantt canvas").first
+    is_whole = "document.querySelector('.gantt').chart.time.isWhole()"
+    for pixels in (-60, 60):
+        canvas.hover()
+        before = page.evaluate("scrollY")
+        page.mouse.wheel(0, pixels)
+        page.wait_for_function(f"() => scrollY === {before + pixels}")
+        assert page.evaluate(is_whole)
+
+    before = page.evaluate("scrollY")
+    page.keyboard.down("Control")
+    page.mouse.wheel(0, -100)
+    page.keyboard.up("Control")
+    page.wait_for_function(f"() => !{is_whole}")
+    page.mouse.wheel(0, 300)
+    page.wait_for_function(f"() => {is_whole}")
+    assert page.evaluate("scrollY") == before
+
+
+INKS = """() => [
+    ...[...document.querySelectorAll("h1, .legend, td")].map((part) => getComputedStyle(part).color),
+    ...[...document.querySelectorAll("#change text")].map((text) => getComputedStyle(text).fill),
+].map((colour) => Number(colour.match(/\\d+/g)[1]))"""
+"""The green part of the texts' colours, which makes most of their brightness."""
+
+
+def test_a_dark_page_is_printed_in_dark_ink_without_drawing_again(page, reports):
+    visit(page, reports["plugin"])
+    assert min(page.evaluate(INKS)) > 128
+    # A browser prints at once, and does not wait for scripts.
+    page.eval_on_selector("#change .chart", "(chart) => chart.replaceWith(chart.cloneNode(true))")
+    page.emulate_media(media="print")
+    assert max(page.evaluate(INKS)) < 128
+
+
 NAMES = ["constructor", "__proto__", "toString", "if"]
 
 
@@ -410,6 +447,19 @@ def test_a_narrow_table_shows_its_row_names_and_the_policy_under_study(page, rep
     assert all(cells.nth(position).evaluate(IS_IN_VIEW) for position in (0, 1, column))
     table.evaluate("(table) => { table.scrollLeft = table.scrollWidth; }")
     assert cells.first.evaluate(IS_IN_VIEW) and cells.last.evaluate(IS_IN_VIEW)
+
+
+def test_no_heading_covers_that_of_the_row_names(page, reports):
+    page.set_viewport_size({"width": 375, "height": 1600})
+    visit(page, reports["plugin"])
+    table = page.locator(".summary .table")
+    # Wide columns after the policy under study let its heading scroll as far as the row names.
+    table.locator("thead th").last.evaluate("(heading) => { heading.style.minWidth = '600px'; }")
+    studied = table.locator("thead th[data-studied]")
+    studied.evaluate("(heading) => { heading.closest('.table').scrollLeft = heading.offsetLeft; }")
+    corner = table.locator("thead th").first
+    assert studied.bounding_box()["x"] == pytest.approx(corner.bounding_box()["x"], abs=2)
+    assert corner.evaluate(IS_IN_VIEW)
 
 
 def test_the_numbers_of_a_heat_map_do_not_overlap_in_a_narrow_window(page, reports):

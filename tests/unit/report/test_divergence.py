@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 from dataclasses import replace
 from pathlib import Path
@@ -106,6 +107,22 @@ def test_the_page_shows_them(comparison: Comparison) -> None:
     assert 'raw score: 15.5">31</td>' in page
     assert "First divergence from default (seed " in page
     assert '<td class="chosen">131<small>chosen</small>' in page
+
+
+def test_the_policy_under_study_comes_first_with_both_tables_named_for_the_decision(comparison: Comparison) -> None:
+    runs = {run.axes["policy"]: run.run_id for run in reversed(comparison.results.finished)}
+    comparison.results.plan["focus"] = ["best-fit"]
+    entries = [entry(policy, runs[policy]) for policy in ("free-memory", "best-fit")]
+    page = html.render(comparison, {}, first_divergences(comparison, entries))
+    part = page.partition("<summary>First divergence")[2].partition("</details>")[0]
+    assert re.findall("<h3>(.*?)</h3>", part) == ["best-fit", "free-memory"]
+    assert re.findall(r'href="page-tables/(.*?)\.csv"', part) == [
+        "decision-17-of-best-fit-scores-under-best-fit",
+        "decision-17-of-best-fit-scores-under-default",
+        "decision-17-of-free-memory-scores-under-free-memory",
+        "decision-17-of-free-memory-scores-under-default",
+    ]
+    assert "<h4>Decision 17 of best-fit: Scores under default; pod default/w3-0</h4>" in part
 
 
 def test_entries_of_another_baseline_are_not_mixed_in(comparison: Comparison) -> None:

@@ -78,7 +78,7 @@ def test_windows_have_no_verdict_and_the_report_says_why(overloaded, tmp_path):
 @pytest.mark.slow
 def test_the_bar_among_the_windows_is_the_value_of_the_table(overloaded, monkeypatch):
     frames = []
-    monkeypatch.setattr("ksched.report.charts.by_policy.chart", lambda frame, *_: frames.append(frame) or {})
+    monkeypatch.setattr("ksched.report.charts.by_policy.chart", lambda frame, *_, **__: frames.append(frame) or {})
     by_seed(ksched.compare(overloaded.results, primary=["job_wait_p99"]), "jobs")
     fifo = frames[0].query("policy == 'fifo'")
     assert fifo["mean"].iloc[0] / fifo["value"].min() == pytest.approx(47 / 11, rel=0.02)  # not the mean, 29 / 11

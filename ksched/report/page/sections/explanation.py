@@ -18,7 +18,7 @@ from ksched.report.answer.leaders import overtakers
 from ksched.report.answer.record import MAX_NAMED_REGRESSIONS
 from ksched.report.answer.selection import costs_against
 from ksched.report.answer.sentences import costs_text
-from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure, Spec
+from ksched.report.charts.figure import SLATE, TAUPE, Figure, Spec
 from ksched.report.charts.spec import Quantity, category, change_name, chart, mark, tooltip, with_note
 from ksched.report.page.numbers import Scale, capitalised, rounds_away, scale, shared_scale
 from ksched.report.page.overview import MAX_NAMED
@@ -180,7 +180,7 @@ def _parts_chart(parts: pd.DataFrame, shown: Scale) -> Spec:
     domain = [min(0.0, float(frame["part"].min())), max(0.0, float(frame["part"].max()))]
     x = part.channel(axis={"tickCount": 4}, scale={"domain": domain})
     details = tooltip("group", part, Quantity("jobs", "Share of the jobs", "%"))
-    colour = {"condition": {"test": "datum.part < 0", "value": PALETTE[0]}, "value": NEUTRAL}
+    colour = {"condition": {"test": "datum.part < 0", "value": SLATE}, "value": TAUPE}
     bars = mark("bar", x=x, y=category("group", frame["group"]), color=colour, tooltip=details)
     height = max(110, 15 * int(frame["panel"].value_counts().max()))
     spec = chart(frame, [bars], height, panels="panel", independent="xy")

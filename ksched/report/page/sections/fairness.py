@@ -7,8 +7,9 @@ from dataclasses import replace
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.charts.figure import NEUTRAL, PALETTE, Figure
-from ksched.report.charts.spec import Quantity, chart, mapped, mark, number, time_axis, tooltip
+from ksched.report.charts.figure import Figure
+from ksched.report.charts.spec import Quantity, chart, colour_channel, mark, number, time_axis, tooltip
+from ksched.report.charts.styles import category_styles
 from ksched.report.data.job_classes import CLASSES
 from ksched.report.data.owners import OTHERS, listed_owners
 from ksched.report.metrics.fairness import shares_over_time
@@ -92,13 +93,12 @@ def shares_figure(shares: pd.DataFrame, by: str) -> Figure:
     share = Quantity("share", "Dominant share", "%")
     owners = list(shares["owner"].unique())
     frame = shares.assign(time=shares["time_s"] / time.factor, order=[owners.index(owner) for owner in shares["owner"]])
-    shades = [NEUTRAL if owner == OTHERS else PALETTE[i % len(PALETTE)] for i, owner in enumerate(owners)]
     areas = mark(
         "area",
         {"stroke": "white", "strokeWidth": 0.4},
         x=time.channel(),
         y=share.channel(stack="zero"),
-        color=mapped("owner", dict(zip(owners, shades, strict=True)), "square"),
+        color=colour_channel("owner", category_styles(owners), "square"),
         order=number("order"),
         tooltip=tooltip("owner", time, share),
     )

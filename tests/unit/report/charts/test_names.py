@@ -10,6 +10,7 @@ from ksched.report.charts.figure import Figure
 from ksched.report.charts.markers import marked_line_styles
 from ksched.report.charts.names import with_safe_names
 from ksched.report.charts.spec import Quantity, category, chart, mark, tooltip
+from ksched.report.charts.styles import assign_styles
 
 pytestmark = pytest.mark.slow
 
@@ -20,7 +21,7 @@ def figure_of(names, title="Wait"):
     """Use the names as rows, panels and legend entries, and to look up markers."""
     frame = pd.DataFrame({"policy": names, "wait": range(len(names))})
     wait = Quantity("wait", title)
-    styles = marked_line_styles("policy", names, names[0], names)
+    styles = marked_line_styles("policy", assign_styles(names, baseline=names[0]))
     channels = {"x": wait.channel(), "y": category("policy", names), "tooltip": tooltip("policy", wait)}
     points = mark("point", color=styles["color"], shape=styles["shape"], **channels)
     return Figure("names", "", "", chart(frame, [points], 160, panels="policy"))

@@ -139,6 +139,13 @@ def test_a_metric_has_one_unit_in_all_rows_of_its_table_and_in_its_figures():
     assert data_of(heat_maps.matrix(comparison)[0])["text"].tolist() == [cells[1].small for _, cells in table.rows]
 
 
+def test_equal_values_without_a_test_are_equal():
+    """Two seeds give no interval, and their differences cancel out."""
+    comparison = invented({"default": {WAIT: [4, 6]}, "same": {WAIT: [6, 4]}, "other": {WAIT: [1, 2]}})
+    points = data_of(by_policy.over_metrics(comparison, "demo")[0])
+    assert dict(zip(points["policy"], points["result"], strict=True)) == {"same": "equal", "other": "no CI"}
+
+
 def test_each_verdict_has_its_own_marker():
     assert len(set(by_policy._SHAPES.values())) == len(by_policy._SHAPES) == len(VERDICT_COLOURS)
 
