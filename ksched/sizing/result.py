@@ -117,16 +117,15 @@ class Capacity:
             y = alt.Y("value:Q", title=title, scale=shown)
             base = alt.Chart(csv_data(rows), width=420, height=220).encode(x=x, color=lines["color"])
             shapes = alt.Scale(domain=["met", "missed"], range=["circle", "cross"])
+            limit = alt.Chart(csv_data(pd.DataFrame({"value": [bound]})))
             layers = (
                 base.mark_area(opacity=0.12).encode(y=alt.Y("min:Q", title=title, scale=shown), y2="max:Q"),
                 base.mark_line().encode(y=y, strokeDash=lines["strokeDash"]),
                 base.mark_point(filled=True, opacity=1).encode(y=y, shape=alt.Shape("target:N", scale=shapes)),
-                alt.Chart(csv_data(pd.DataFrame({"value": [bound]}))).mark_rule(color=TAUPE).encode(y=y),
+                limit.mark_rule(color=TAUPE, strokeDash=[4, 3]).encode(y=y),
             )
             panels.append(alt.layer(*layers))
-        caption = (
-            "Horizontal line: the target. Bands: the range of the replicates. Points at the top edge lie above it."
-        )
+        caption = "Dashed horizontal line: the target. Bands: the range of the replicates. Points at the top edge lie above it."
         return Figure("capacity", self._title, caption, alt.vconcat(*panels).to_dict())
 
     @property

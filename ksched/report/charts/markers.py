@@ -19,9 +19,12 @@ _LINE_RADIUS = 0.65
 def point_styles(field: str, styles: Mapping[str, Style]) -> Spec:
     """Return the channels ``color`` and ``shape``, which share a legend."""
     shapes = {name: marker_path(style) for name, style in styles.items()}
-    # The dashes of another layer's lines would otherwise fray the legend's symbols.
-    colour = colour_channel(field, styles, "circle", symbolDash=[1, 0])
-    return {"color": colour, "shape": mapped(field, shapes, "circle")}
+    return {"color": colour_channel(field, styles, "circle"), "shape": mapped(field, shapes, "circle")}
+
+
+def dash_channel(field: str, styles: Mapping[str, Style]) -> Spec:
+    """Define ``strokeDash`` for lines between such points. A scale would dash the outlines in their legend too."""
+    return {"value": _lookup(f"datum.{field}", list(styles), [style.dash for style in styles.values()])}
 
 
 def marked_line_styles(field: str, styles: Mapping[str, Style]) -> Spec:
@@ -48,9 +51,9 @@ def marker_path(style: Style) -> str:
     return _path(style.marker)
 
 
-def _lookup(name: str, names: Sequence[str], paths: Sequence[str]) -> Spec:
-    """Return the Vega expression that selects the path of a name."""
-    return {"expr": f"{json.dumps(paths)}[indexof({json.dumps(names)}, {name})]"}
+def _lookup(name: str, names: Sequence[str], values: Sequence[object]) -> Spec:
+    """Return the Vega expression that selects the value of a name."""
+    return {"expr": f"{json.dumps(values)}[indexof({json.dumps(names)}, {name})]"}
 
 
 def _symbol(marker: Polygon, dashes: Sequence[float]) -> str:

@@ -18,8 +18,8 @@ from ksched.report.answer.differences import bar_of, differs_visibly, shown_boun
 from ksched.report.answer.guardrails import reference_size, trade_off_metrics
 from ksched.report.answer.selection import by_swept_policy, swept_values
 from ksched.report.charts.figure import TAUPE, Figure, Spec
-from ksched.report.charts.markers import point_styles
-from ksched.report.charts.spec import Quantity, chart, line_styles, mark, scaled, subset_note, tooltip, with_note
+from ksched.report.charts.markers import dash_channel, point_styles
+from ksched.report.charts.spec import Quantity, chart, mark, scaled, subset_note, tooltip, with_note
 from ksched.report.charts.styles import PolicyStyles, Style, assign_styles
 from ksched.report.page.numbers import Scale, listed
 from ksched.report.page.tables import column_scale
@@ -184,7 +184,7 @@ def trade_off_figure(
     styles = styles or assign_styles(frame["policy"], baseline=points[0].policy)
     look = point_styles("policy", styles)
     colour = look["color"]
-    dashes = line_styles("policy", styles)["strokeDash"] | {"legend": None}
+    dashes = dash_channel("policy", styles)
     across = cost.quantity("cost")
     up = value.quantity("value")
     x = _channel(across, frame["cost"].tolist())

@@ -456,8 +456,8 @@ def test_no_heading_covers_that_of_the_row_names(page, reports):
     # Wide columns after the policy under study let its heading scroll as far as the row names.
     table.locator("thead th").last.evaluate("(heading) => { heading.style.minWidth = '600px'; }")
     studied = table.locator("thead th[data-studied]")
-    studied.evaluate("(heading) => { heading.closest('.table').scrollLeft = heading.offsetLeft; }")
     corner = table.locator("thead th").first
+    studied.evaluate("(heading) => heading.scrollIntoView({block: 'nearest', inline: 'start'})")
     assert studied.bounding_box()["x"] == pytest.approx(corner.bounding_box()["x"], abs=2)
     assert corner.evaluate(IS_IN_VIEW)
 

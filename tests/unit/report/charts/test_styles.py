@@ -28,7 +28,7 @@ class Pack:
         self.weight = weight + offset
 
     def score(self, cycle, pod, nodes):
-        return self.weight * nodes.free("cpu") / nodes.allocatable("cpu") - nodes.free("memory") / 2**34
+        return 50 + 20 * self.weight * nodes.free("cpu") / nodes.allocatable("cpu")
 """
 PACK = {"plugins": ["pack.py"], "args": {"Pack": {"weight": "${weight}"}}}
 SWEPT = {"default": {}, "pack": PACK, "first": "FirstFit"}
@@ -67,14 +67,14 @@ def looks(layer):
             scale = definition["scale"]
             for name, look in zip(scale["domain"], scale["range"], strict=True):
                 yield channel, definition["field"], name, str(look)
-        elif channel == "shape" and "value" in definition:
-            paths, names, field = LOOKUP.fullmatch(definition["value"]["expr"]).groups()
-            for name, look in zip(json.loads(names), json.loads(paths), strict=True):
-                yield channel, field, name, look
+        elif channel != "color" and "value" in definition:
+            values, names, field = LOOKUP.fullmatch(definition["value"]["expr"]).groups()
+            for name, look in zip(json.loads(names), json.loads(values), strict=True):
+                yield channel, field, name, str(look)
 
 
 def check_law(comparison):
-    """Return the figures in which each series is drawn."""
+    """Check that each series has one look, and no other's colour. Return the figures in which each series is drawn."""
     seen = defaultdict(lambda: defaultdict(set))
     figures = defaultdict(set)
     other_colours = set()
