@@ -125,7 +125,7 @@ class Capacity:
                 limit.mark_rule(color=TAUPE, strokeDash=[4, 3]).encode(y=y),
             )
             panels.append(alt.layer(*layers))
-        caption = "Dashed horizontal line: the target. Bands: the range of the replicates. Points at the top edge lie above it."
+        caption = "Horizontal: the target. Bands: the range of the replicates. Points at the top edge lie above it."
         return Figure("capacity", self._title, caption, alt.vconcat(*panels).to_dict())
 
     @property

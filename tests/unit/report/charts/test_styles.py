@@ -41,6 +41,7 @@ STUDIES = {
     "swept grid": (SWEPT, {"axes": {"weight": [-1, 2], "load": [1, 2]}, "edit": {"load": "${load}"}}),
     "two sweeps": (TWICE_SWEPT, {"axes": {"weight": [-1, 2], "offset": [0, 0.5]}}),
     "swept baseline": ({"pack": PACK, "first": "FirstFit"}, {"axes": {"weight": [-1, 0, 2]}}),
+    "compared values": ({"pack": PACK}, {"axes": {"weight": [-1, 0, 2]}, "baseline": {"weight": 0}}),
     "features": (FIXED, {"cluster": {"preset": "realistic"}, "energy": {}}),
 }
 LOOKUP = re.compile(r"(\[.*\])\[indexof\((\[.*\]), datum\.(\w+)\)\]")
@@ -107,7 +108,8 @@ def test_all_charts_of_a_report_agree(study, tmp_path, monkeypatch):
     policies, keys = STUDIES[study]
     result = ksched.evaluate(policies, JOBS, nodes=NODES, seed=[1], defaults="fixed", jobs=1, progress=False, **keys)
     figures = check_law(result.comparison)
-    assert {f"sweep-{axis}" for axis in keys.get("axes", ())} | {"jct_cdf", "utilisation"} <= figures["first"]
+    drawn = set().union(*figures.values())
+    assert {f"sweep-{axis}" for axis in keys.get("axes", ())} | {"jct_cdf", "utilisation"} <= drawn
     if study == "sweep":
         assert figures["pack"] == {"sweep-weight", "trade_off"}
     if study == "features":
