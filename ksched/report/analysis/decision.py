@@ -44,9 +44,7 @@ def decide(estimate: Estimate, family: Family | None, eligibility: Eligibility) 
     if family is not None:
         verdict = _corrected(verdict, estimate, family)
     differs = estimate.found.difference or any(cell.found.difference for cell in estimate.cells)
-    # Without a test, the two values are all that can be compared.
-    is_untested = estimate.obstacle in WITHOUT_SPREAD or math.isnan(estimate.typical.p)
-    if not differs and is_untested:
+    if not differs and estimate.obstacle in WITHOUT_SPREAD:
         return replace(verdict, name="equal", reason=Reason.TIED)
     if family is not None and verdict.bar is not None and _is_beyond_tests(estimate, verdict.bar):
         return replace(verdict, name=INCOMPARABLE, reason=Reason.BARRED)

@@ -253,6 +253,11 @@ class Difference(Estimate):
         return not self.is_comparable and self.breach is None
 
     @property
+    def shown_verdict(self) -> str:
+        """The verdict for a reader. Without a test, equal values are "equal", even if some replicates differ."""
+        return "equal" if self.verdict == "untested" and self.is_zero else self.verdict
+
+    @property
     def is_tie(self) -> bool:
         """Whether the values differ by less than 0.01%, and no test tells them apart."""
         is_tiny = abs(self.value - self.other_value) < FEW / 100 * abs(self.other_value)

@@ -12,7 +12,7 @@ from ksched.report.analysis.comparison import Comparison, change_on_shared_scale
 from ksched.report.analysis.difference import INCOMPARABLE, TRADE_OFF, MetricColumn
 from ksched.report.analysis.estimates import changes_of
 from ksched.report.answer.columns import HEADLINES, column_name, headline_columns, rows_of
-from ksched.report.answer.differences import is_marked_incomparable
+from ksched.report.answer.differences import from_baseline, is_marked_incomparable
 from ksched.report.answer.leaders import ranks
 from ksched.report.answer.sentences import VERDICT_NAMES
 from ksched.report.charts.figure import NEUTRAL, SLATE, VERDICT_COLOURS, Figure, Spec
@@ -91,6 +91,12 @@ def _dots(comparison: Comparison, row: Mapping[Any, Any], value: Quantity) -> li
     return list(percent[np.isfinite(percent)])
 
 
+def _shown_verdict(comparison: Comparison, row: Mapping[Any, Any]) -> str:
+    column = MetricColumn(row["metric"], row["part"], "")
+    difference = from_baseline(comparison, row["policy"], row["workload"], column)
+    return str(row["verdict"]) if difference is None else difference.shown_verdict
+
+
 def _change_point(comparison: Comparison, row: Mapping[Any, Any], value: Quantity, panel: str) -> dict[str, Any]:
     """Describe the change that the tables show for a row, and the interval of its test."""
     tested = change_on_shared_scale(comparison, row)
@@ -104,7 +110,7 @@ def _change_point(comparison: Comparison, row: Mapping[Any, Any], value: Quantit
         size = row["diff"]
         factor = value.factor
         unit = "pp" if row["unit"] == "%" else value.axis_unit or row["unit"]
-    verdict = row["verdict"]
+    verdict = _shown_verdict(comparison, row)
     return {
         "policy": row["policy"],
         "panel": with_unit(panel, unit),
@@ -137,7 +143,7 @@ def _forest(
     for panel, (workload, column) in panels.items():
         found = (comparison.row(policy, workload, column.metric, column.part) for policy in comparison.policies)
         rows = [row for row in found if row]
-        if all(row["verdict"] == "equal" for row in rows):
+        if all(_shown_verdict(comparison, row) == "equal" for row in rows):
             continue
         value = metric_quantity(comparison, column, "diff")
         for row in rows:
