@@ -31,7 +31,7 @@ from ksched.experiments.study.planner import StudyPlanner
 from ksched.framework.plugin_record import PluginRecord
 from ksched.framework.protocols import SCALING_POINTS
 from ksched.question import has_node_groups
-from ksched.report.analysis.plugin_effects import HEADINGS, share_texts, shares_of, telling, warnings_of
+from ksched.report.analysis.plugin_effects import HEADINGS, share_text, shares_of, telling, warnings_of
 from ksched.runs.run_spec import RunSpec
 from ksched.traces import load_trace
 
@@ -88,5 +88,5 @@ def print_trial(spec: RunSpec, name: str, trace: Path) -> None:
 def _table(shares: pd.DataFrame, title: str, effects: Sequence[str]) -> Table:
     table = plain_table(title, numbers=("decisions", *(HEADINGS[effect] for effect in effects)))
     for row in shares.to_dict("records"):
-        table.add_row(row["plugin"], f"{row['decisions']:,}", *share_texts(row, effects))
+        table.add_row(row["plugin"], f"{row['decisions']:,}", *(share_text(100 * row[effect]) for effect in effects))
     return table

@@ -12,6 +12,7 @@ from ksched.report.answer.record import Assumptions
 from ksched.report.data.own_columns import cell_labels, few_valued, own_cells, own_headers
 from ksched.report.data.results import Run, natural_key
 from ksched.report.page.tables import Cell, Matrix, Section
+from ksched.report.page.values import percent
 
 METRICS = ()
 GUARDRAILS = ()
@@ -55,5 +56,5 @@ def _pod_shares(comparison: Comparison, runs: dict[str, Run], header: str) -> Ma
             cells = own_cells(run, "nodes", tables.pods[tables.held_node], [header])
             shares[policy] = cell_labels(cells[header].to_pandas()).value_counts(normalize=True)
     values: Sequence[str] = sorted({value for own in shares.values() for value in own.index}, key=natural_key)
-    rows = [(policy, [Cell(f"{own.get(value, 0):.0%}") for value in values]) for policy, own in shares.items()]
+    rows = [(policy, [Cell(percent(own.get(value, 0))) for value in values]) for policy, own in shares.items()]
     return Matrix(f"Share of the placed pods by {header}", values, rows, "policy", "In the first replicate.")

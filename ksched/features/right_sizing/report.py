@@ -7,6 +7,7 @@ import math
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from itertools import starmap
 from statistics import fmean
 from typing import Any
@@ -35,12 +36,14 @@ from ksched.report.metrics.interruptions import is_interrupted
 from ksched.report.metrics.needs import TIMED
 from ksched.report.metrics.registry import Guardrail, metric
 from ksched.report.page.tables import Cell, Matrix, Section, file_name
+from ksched.report.page.values import Amount, Phrase
 from ksched.units import RESOURCE_UNITS
 
 _IDENTITY = ["namespace", "kind", "name", "container"]
 _MAX_ROWS = 30
 _MAX_NAMED = 5
 _MIB = 1 << 20
+_UNIT_NAMES = {CPU: "millicores", MEMORY: "bytes"}
 _US_PER_DAY = 86_400e6
 _UNSAFE_KINDS = ("below-peak", "below-median", "harmed")
 """The objections that show new requests to be unsafe. The table, which people copy from, then keeps today's."""
@@ -125,10 +128,16 @@ def _growth(advice: Advice, capacity: Mapping[str, float]) -> float:
     return share_of_cluster(added, first["current_replicas"], capacity)
 
 
-def _used(resource: str, amount: float) -> str:
-    if pd.isna(amount):
+def _request(resource: str, amount: int) -> Amount:
+    return Amount(amount, _UNIT_NAMES[resource], lambda _: shown(resource, amount))
+
+
+def _used(resource: str, amount: float | None) -> Amount | str:
+    """Return a measured usage, which is shown rounded up; "" if there is none."""
+    if amount is None or math.isnan(amount):
         return ""
-    return f"{math.ceil(amount)}m" if resource == CPU else f"{math.ceil(amount / _MIB)}Mi"
+    text = f"{math.ceil(amount)}m" if resource == CPU else f"{math.ceil(amount / _MIB)}Mi"
+    return Amount(amount, _UNIT_NAMES[resource], lambda _: text)
 
 
 def _withheld(row: Row) -> dict[str, int]:
@@ -141,7 +150,7 @@ def _withheld(row: Row) -> dict[str, int]:
 
 
 def _csv_rows(reviewed: Review, run: RunTables) -> Iterator[dict[str, Any]]:
-    """Yield the rows of the CSV file, with amounts as manifests have them."""
+    """Yield the rows of the CSV file and the page's table. Amounts print as manifests have them."""
     risks = risks_by_service(run)
     for advice in reviewed.advice:
         is_unsafe = any(one.kind in _UNSAFE_KINDS and one.effect == Effect.CHECK for one in advice.objections)
@@ -153,8 +162,9 @@ def _csv_rows(reviewed: Review, run: RunTables) -> Iterator[dict[str, Any]]:
             warnings += [f"{one.container}: {one.text}" for one in others if one.effect == Effect.CHECK]
             columns = {name: row[name] for name in _IDENTITY} | {"replicas": row["current_replicas"]}
             for resource, unit in UNITS.items():
-                columns[f"{resource}_today"] = shown(resource, row[f"given_{unit}"])
-                columns[f"{resource}_request"] = shown(resource, row[f"{'given' if is_unsafe else 'advised'}_{unit}"])
+                columns[f"{resource}_today"] = _request(resource, row[f"given_{unit}"])
+                source = "given" if is_unsafe else "advised"
+                columns[f"{resource}_request"] = _request(resource, row[f"{source}_{unit}"])
             if reviewed.refusal and changes(row):
                 warnings.append(f"no patches, since {reviewed.refusal}")
             if withheld := _withheld(row) | (changes(row) if is_unsafe else {}):
@@ -163,7 +173,7 @@ def _csv_rows(reviewed: Review, run: RunTables) -> Iterator[dict[str, Any]]:
                 "cpu_mean": _used(CPU, row["mean_cpu_milli"]),
                 "cpu_peak": _used(CPU, row["peak_cpu_milli"]),
                 "memory_peak": _used(MEMORY, row["peak_memory_b"]),
-                "unserved_cpu_percent": round(own["unserved_cpu"], 2),
+                "unserved_cpu_percent": Amount(own["unserved_cpu"], "%", lambda percent: str(round(percent, 2))),
                 "memory_evictions": int(own["memory_evictions"]),
                 "oom_kills": int(own["oom_kills"]),
                 "warnings": "; ".join(warnings),
@@ -193,14 +203,14 @@ def _matrix(policy: str, rows: list[dict[str, Any]]) -> Matrix:
     lines = []
     for row in rows[:_MAX_ROWS]:
         cells = [
-            Cell(str(row["replicas"])),
-            Cell(row["cpu_request"], f"current {row['cpu_today']}"),
-            Cell(row["cpu_mean"], row["cpu_peak"] and f"peak {row['cpu_peak']}"),
-            Cell(row["memory_request"], f"current {row['memory_today']}"),
+            Cell(Amount(row["replicas"], "", str)),
+            Cell(row["cpu_request"], Phrase("current {}", {"current": row["cpu_today"]})),
+            Cell(row["cpu_mean"], row["cpu_peak"] and Phrase("peak {}", {"peak": row["cpu_peak"]})),
+            Cell(row["memory_request"], Phrase("current {}", {"current": row["memory_today"]})),
             Cell(row["memory_peak"]),
-            Cell(f"{row['unserved_cpu_percent']:g}%"),
-            Cell(str(row["memory_evictions"])),
-            Cell(str(row["oom_kills"])),
+            Cell(replace(row["unserved_cpu_percent"], format=lambda percent: f"{round(percent, 2):g}%")),
+            Cell(Amount(row["memory_evictions"], "", str)),
+            Cell(Amount(row["oom_kills"], "", str)),
         ]
         lines.append((f"{row['namespace']}/{row['name']}: {row['container']}", cells))
     return Matrix("", [*headings, "OOM kills"], lines, policy)
@@ -222,7 +232,7 @@ def section(comparison: Comparison, workload: str) -> Section | None:
             continue
         folder = _folder(comparison, policy, workload)
         rows = list(_csv_rows(reviewed, comparison.tables(comparison.runs[workload][policy][0])))
-        files[f"{folder}/requests.csv"] = to_csv(pd.DataFrame(rows))
+        files[f"{folder}/requests.csv"] = to_csv(pd.DataFrame(rows).astype(str))
         files |= {f"{folder}/{name}": text for name, text in _patch_files(reviewed)}
         tables.append(_matrix(policy, rows))
         sentences += _objections(reviewed)

@@ -70,17 +70,11 @@ def telling(shares: pd.DataFrame, own: Collection[str]) -> pd.DataFrame:
     return shares[has_acted | shares["plugin"].isin(list(own)) | (shares["point"] == TIE_BREAK)]
 
 
-def share_texts(row: Mapping[Any, Any], effects: Iterable[str] = tuple(HEADINGS)) -> list[str]:
-    """Format a row's shares. A rare effect does not round to none."""
-    texts = []
-    for share in (row[effect] for effect in effects):
-        if pd.isna(share):
-            texts.append("")
-        elif 0 < share < 0.01:
-            texts.append("<1%")
-        else:
-            texts.append(f"{share:.0%}")
-    return texts
+def share_text(percent: float) -> str:
+    """Format a share; "" if it does not apply. A rare effect does not round to none."""
+    if pd.isna(percent):
+        return ""
+    return "<1%" if 0 < percent < 1 else f"{percent:.0f}%"
 
 
 def effect_warnings(results: Results, variants: Mapping[str, Sequence[Run]] | None = None) -> list[WarningRecord]:

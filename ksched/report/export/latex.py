@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 import re
-import textwrap
 import unicodedata
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import replace
 from functools import lru_cache
+from itertools import chain, zip_longest
 from typing import NamedTuple
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.difference import MetricColumn
 from ksched.report.analysis.grid import labelled
 from ksched.report.answer.sentences import headline
-from ksched.report.page.numbers import NOTHING
 from ksched.report.page.overview import describe_workload, metric_notes, scope
-from ksched.report.page.summary_table import all_rows, split_columns, summary_table
-from ksched.report.page.tables import UNEQUAL_WORK, Cell, Matrix, column_scale, file_name, legends
+from ksched.report.page.summary_table import all_rows, split, summary_table
+from ksched.report.page.tables import INTERVAL, Cell, Matrix, column_scale, file_name, legends
+from ksched.report.page.values import MISSING
 
 _LINE = 88
 _MAX_LINES = 45
@@ -26,9 +27,12 @@ _FEW_LINES = 32
 """Those that fit in ``\\footnotesize``."""
 _GAP = 2
 _MAX_NAME = 28
-"""Longer names are wrapped."""
+_MAX_VALUE = 17
+"""Longer texts are wrapped, so that the names of the rows and the values of three policies always fit a line."""
 _MIN_HEADING = 6
-_MAX_POLICY_COLUMNS = 3
+_MAX_WORD = 9
+"""A longer word does not widen its heading's column, if it has parts as "MostAllocated" does."""
+_INDENT = "\N{NO-BREAK SPACE}" * 3
 _MAX_WAITING_FLOATS = 10
 """LaTeX stops with an error if too many floats wait for a page."""
 UNICODE_MACRO = r"""% Print a character if XeLaTeX or LuaLaTeX has a font for it, and otherwise its code point.
@@ -68,14 +72,16 @@ _ACCENTS = dict(
 
 
 class _Column(NamedTuple):
-    """A column of plain texts. Its heading is wrapped at the width of its cells."""
+    """A column of plain texts. A cell has one for each line of its row. The heading is wrapped at their width."""
 
     heading: str
-    cells: Sequence[str]
+    cells: Sequence[Sequence[str]]
+    max_width: int = _MAX_NAME
 
     @property
     def width(self) -> int:
-        return min(max(_MIN_HEADING, *map(_width, [*self.cells, *self.heading.split()])), _MAX_NAME)
+        texts = chain(*self.cells, map(str.rstrip, _words(self.heading, _MAX_WORD)))
+        return min(max(_MIN_HEADING, *map(_width, texts)), self.max_width)
 
 
 _Group = list[_Column]
@@ -83,13 +89,13 @@ _Group = list[_Column]
 
 
 class _Texts(NamedTuple):
-    """What stands around a table. Its caption is its ``title`` and its ``setting``. Only ``label`` is LaTeX."""
+    """What stands around a table. Its caption is its ``title`` and its ``setting``."""
 
     title: str
     setting: str
     label: str
     notes: Sequence[str]
-    comments: Sequence[str]
+    comments: Sequence[str] = ()
 
 
 def main_table(comparison: Comparison) -> str:
@@ -99,26 +105,41 @@ def main_table(comparison: Comparison) -> str:
     notes = _notes(comparison, printed, legends(comparison, all_rows(comparison, comparison.workloads)))
     notes += metric_notes(comparison, [column for column in comparison.answer.columns if column.title in printed])
     title = f"{comparison.answer.column.title} by policy"
-    label = rf"\label{{tab:{file_name(comparison.results.name)}}}"
     summary = str(headline(comparison.answer)).splitlines()
-    return _document(groups, _Texts(title, _setting(comparison), label, notes, summary))
+    return _document(groups, (), _Texts(title, _setting(comparison), _label(comparison), notes, summary))
 
 
-def page_table(comparison: Comparison, table: Matrix, title: str, marks: Sequence[str]) -> str:
-    """Format a table of the page, with the intervals of its tested changes. ``marks`` are the page's legends."""
+def page_table(comparison: Comparison, table: Matrix, title: str, name: str, marks: Sequence[str]) -> str:
+    """Format a table of the page, whose files have the ``name``. ``marks`` are the page's legends."""
     tested = [row for row, (_, cells) in enumerate(table.rows) if any(cell.verdict for cell in cells)]
-    groups = _side_by_side(table, table.corner, table.columns, tested)
+    groups = _as_on_page(table, tested, _MAX_VALUE if comparison.baseline in table.columns else _MAX_NAME)
     notes = [*_notes(comparison, _printed(groups), marks), table.note]
-    return _document(groups, _Texts(title, "", "", notes, ()))
+    return _document(groups, _kept(comparison), _Texts(title, "", f"{_label(comparison)}:{name}", notes))
 
 
-def _document(groups: Sequence[_Group], texts: _Texts) -> str:
-    """Format columns as a ``table*``. Those that do not fit the line continue below, and then in a further table."""
+def _label(comparison: Comparison) -> str:
+    return f"tab:{file_name(comparison.results.name)}"
+
+
+def _kept(comparison: Comparison) -> list[str]:
+    """Return the policies that every block of a table has: the baseline, and the policy under study."""
+    return [comparison.baseline, *comparison.answer.policies[:1]]
+
+
+def _document(groups: Sequence[_Group], kept: Collection[str], texts: _Texts) -> str:
+    """Format columns as a ``table*``. Those that do not fit the line continue below, and then in a further table.
+
+    The columns and rows whose names are ``kept`` are repeated in every block.
+    """
     lines = [r"% Requires \usepackage{booktabs}.", *(f"% {_prose(comment)}" for comment in texts.comments)]
-    title_width, *widths = map(_group_width, groups)
-    blocks = [[groups[position] for position in block] for block in split_columns([0, *widths], _LINE - title_width)]
+    titles, *others = groups
+    widths = [_group_width(group) for group in others]
+    parts = _even_parts(widths, [group[0].heading in kept for group in others], _LINE - _group_width(titles))
+    blocks = [[titles, *(others[position] for position in part)] for part in parts]
+    heights = [_height(groups, row) for row in range(len(titles[0].cells))]
     floats = []
-    for page, height in _pages(groups):
+    for page in _even_parts(heights, [cell[0] in kept for cell in titles[0].cells], _MAX_LINES):
+        height = sum(heights[row] for row in page)
         fitting = max(1, _MAX_LINES // (height + 3))
         floats += [(blocks[first : first + fitting], page, height) for first in range(0, len(blocks), fitting)]
     for number, (shown, page, height) in enumerate(floats):
@@ -129,18 +150,15 @@ def _document(groups: Sequence[_Group], texts: _Texts) -> str:
     return f"{UNICODE_MACRO}\n{text}" if r"\kschedchar" in text else text
 
 
-def _pages(groups: Sequence[_Group]) -> Iterator[tuple[slice, int]]:
-    """Divide the rows among pages, and count the lines of each."""
-    first = 0
-    height = 0
-    for row, cells in enumerate(zip(*(column.cells for group in groups for column in group), strict=True)):
-        lines = max(len(_lines(cell, _MAX_NAME)) for cell in cells)
-        if height and height + lines > _MAX_LINES:
-            yield slice(first, row), height
-            first = row
-            height = 0
-        height += lines
-    yield slice(first, None), height
+def _even_parts(sizes: Sequence[int], are_kept: Sequence[bool], available: int) -> list[list[int]]:
+    """Divide columns or rows into the fewest parts. The largest is as small as possible, which fills the last one."""
+    kept = [position for position, is_kept in enumerate(are_kept) if is_kept]
+    return min((split(sizes, limit, kept) for limit in range(available + 1)), key=len)
+
+
+def _height(groups: Sequence[_Group], row: int) -> int:
+    wrapped = ([len(_lines(text, column.max_width)) for text in column.cells[row]] for column in chain(*groups))
+    return sum(map(max, zip_longest(*wrapped, fillvalue=1)))
 
 
 def _has_intervals(comparison: Comparison, column: MetricColumn) -> bool:
@@ -157,66 +175,80 @@ def _policy_title(comparison: Comparison, policy: str) -> str:
     return labelled(axis, policy)
 
 
-def _side_by_side(table: Matrix, corner: str, headings: Sequence[str], tested: Collection[int]) -> list[_Group]:
-    """Lay out a table as the page does. Below each of the ``tested`` rows is one with its intervals."""
-    rows = []
-    for row, (title, cells) in enumerate(table.rows):
-        rows.append((title, [(cell.value_text, cell.change_text) for cell in cells]))
-        if row in tested and any(cell.interval for cell in cells):
-            rows.append(("\N{NO-BREAK SPACE}" * 3 + "95% CI", [("", cell.interval) for cell in cells]))
-    groups = [[_Column(corner, [title for title, _ in rows])]]
-    for position, heading in enumerate(headings):
-        values = _Column(heading, [texts[position][0] for _, texts in rows])
-        changes = _Column("Change", [texts[position][1] for _, texts in rows])
-        groups.append([values, changes] if any(changes.cells) else [values])
+def _as_on_page(table: Matrix, tested: Collection[int], max_width: int) -> list[_Group]:
+    """Lay out a table as the page does. Its ``tested`` rows also get their intervals."""
+    rows = [_row_texts(title, cells, is_tested=row in tested) for row, (title, cells) in enumerate(table.rows)]
+    groups = [[_Column(table.corner, [texts[0] for texts in rows])]]
+    for position, heading in enumerate(table.columns, 1):
+        groups.append([_Column(heading, [texts[position] for texts in rows], max_width)])
     return groups
 
 
+def _row_texts(title: str, cells: Sequence[Cell], *, is_tested: bool) -> list[tuple[str, ...]]:
+    """Return the lines of a row's title and of each cell: the value, its change or detail, and its interval."""
+    lines = [(title, *(cell.text for cell in cells))]
+    if any(cell.small for cell in cells):
+        name = _INDENT + "Change" if any(cell.change for cell in cells) else ""
+        lines.append((name, *map(_second_line, cells)))
+    if is_tested and any(cell.interval for cell in cells):
+        share = (_LINE - _MAX_NAME) // len(cells) - _GAP
+        intervals = (_lines(cell.interval, share) for cell in cells)
+        lines += zip_longest([_INDENT + INTERVAL], *intervals, fillvalue="")
+    return list(zip(*lines, strict=True))
+
+
+def _second_line(cell: Cell) -> str:
+    return f"{cell.change or cell.detail}{cell.marks}"
+
+
 def _metrics_as_rows(comparison: Comparison) -> list[_Group] | None:
-    """Lay out a few policies side by side; None if they do not fit the line."""
-    if len(comparison.workloads) > 1 or len(comparison.policies) > _MAX_POLICY_COLUMNS:
+    """Lay out the summary table of one workload as the page does; None if it does not fit one block."""
+    if len(comparison.workloads) > 1:
         return None
     table = summary_table(comparison)
+    table = replace(table, corner="Metric", columns=[_policy_title(comparison, policy) for policy in table.columns])
     rows = all_rows(comparison, comparison.workloads)
     tested = [row for row, (_, column) in enumerate(rows) if _has_intervals(comparison, column)]
-    groups = _side_by_side(table, "Metric", [_policy_title(comparison, policy) for policy in table.columns], tested)
+    groups = _as_on_page(table, tested, _MAX_VALUE)
     return groups if sum(map(_group_width, groups)) <= _LINE else None
 
 
 def _policies_as_rows(comparison: Comparison) -> list[_Group]:
-    """Lay out a row for each workload and policy. Only the primary metrics have columns for their changes."""
-    answer = comparison.answer
-    by_metric: dict[MetricColumn, dict[tuple[str, str], Cell]] = {}
-    for workload, column in all_rows(comparison, comparison.workloads):
-        table = summary_table(comparison, [(workload, column)])
-        for policy, cell in zip(table.columns, table.rows[0][1], strict=True):
-            by_metric.setdefault(column, {})[workload, policy] = cell
-    rows = list(dict.fromkeys(row for cells in by_metric.values() for row in cells))
-    rows.sort(key=lambda row: comparison.workloads.index(row[0]))
-    groups = [[_Column("Policy", [_policy_title(comparison, policy) for _, policy in rows])]]
+    """Lay out a row for each workload, with a line for each policy. Only primary metrics have their changes."""
+    rows = []
+    for workload in comparison.workloads:
+        policies = summary_table(comparison, all_rows(comparison, [workload])).columns
+        heights = [len(_lines(_policy_title(comparison, policy), _MAX_NAME)) for policy in policies]
+        parts = _even_parts(heights, [policy in _kept(comparison) for policy in policies], _MAX_LINES)
+        rows += [(workload, [policies[position] for position in part]) for part in parts]
+    titles = [_Column("Policy", [[_policy_title(comparison, policy) for policy in policies] for _, policies in rows])]
     if len(comparison.workloads) > 1:
-        names = [answer.workloads[workload] for workload, _ in rows]
-        groups[0].insert(0, _Column(answer.workload_noun.capitalize(), names))
-
-    for column, by_row in by_metric.items():
-        cells = [by_row.get(row, Cell(NOTHING)) for row in rows]
-        if not _has_intervals(comparison, column):
-            marked = [cell.text + "".join(filter(cell.change_text.__contains__, f"{UNEQUAL_WORK}*")) for cell in cells]
-            groups.append([_values(comparison, column, marked)])
-            continue
-        changes = _Column("Change", [cell.change_text for cell in cells])
-        intervals = _Column("95% CI", [cell.interval for cell in cells])
-        values = _values(comparison, column, [cell.text for cell in cells])
-        groups.append([values, *(one for one in (changes, intervals) if any(one.cells))])
-    return groups
+        # The lines of a row leave space to put the axes of its workload below each other.
+        answer = comparison.answer
+        names = [answer.workloads[workload].split(", ", len(policies) - 1) for workload, policies in rows]
+        titles.insert(0, _Column(answer.workload_noun.capitalize(), names))
+    columns = dict.fromkeys(column for _, column in all_rows(comparison, comparison.workloads))
+    return [titles, *(_metric_group(comparison, column, rows) for column in columns)]
 
 
-def _values(comparison: Comparison, column: MetricColumn, texts: Sequence[str]) -> _Column:
-    """Move a metric's unit into its heading, if all workloads have the same."""
+def _metric_group(comparison: Comparison, column: MetricColumn, rows: Sequence[tuple[str, list[str]]]) -> _Group:
+    """Lay out a metric for workloads and their policies. Its unit is in its heading, unless the workloads' differ."""
     unit, *others = {column_scale(comparison, [column], [workload]).suffix for workload in comparison.workloads}
-    if others or not unit:
-        return _Column(column.title, texts)
-    return _Column(f"{column.title} ({unit.strip()})", [text.replace(unit, "") for text in texts])
+    heading = column.title if others or not unit else f"{column.title} ({unit.strip()})"
+
+    def cells(workload: str, policies: Iterable[str], *, units: bool) -> list[Cell]:
+        table = summary_table(comparison, [(workload, column)], units=units)
+        by_policy = dict(zip(table.columns, table.rows[0][1], strict=True))
+        return [by_policy.get(policy, Cell(MISSING)) for policy in policies]
+
+    values = [cells(*row, units=bool(others)) for row in rows]
+    if not _has_intervals(comparison, column):
+        return [_Column(heading, [[cell.text + cell.marks for cell in row] for row in values])]
+    whole = [cells(*row, units=True) for row in rows]
+    changes = _Column("Change", [list(map(_second_line, row)) for row in whole])
+    intervals = _Column(INTERVAL, [[cell.interval for cell in row] for row in whole])
+    filled = (extra for extra in (changes, intervals) if any(chain(*extra.cells)))
+    return [_Column(heading, [[cell.text for cell in row] for row in values]), *filled]
 
 
 def _group_width(group: _Group) -> int:
@@ -230,10 +262,10 @@ def _width(name: str) -> int:
 
 
 def _table(
-    blocks: Sequence[Sequence[_Group]], page: slice, height: int, texts: _Texts, *, is_continued: bool
+    blocks: Sequence[Sequence[_Group]], page: Sequence[int], height: int, texts: _Texts, *, is_continued: bool
 ) -> list[str]:
     caption = _prose(f"{texts.title}. {texts.setting}")
-    caption += " Continued." if is_continued else texts.label
+    caption += " Continued." if is_continued else rf"\label{{{texts.label}}}"
     is_wide = any(sum(map(_group_width, block)) > _SHORT_LINE for block in blocks)
     is_tall = len(blocks) * (height + 3) > _FEW_LINES
     size = r"\scriptsize" if is_wide or is_tall else r"\footnotesize"
@@ -259,7 +291,7 @@ def _setting(comparison: Comparison) -> str:
 
 
 def _printed(groups: Sequence[_Group]) -> str:
-    return " ".join(text for group in groups for column in group for text in (column.heading, *column.cells))
+    return " ".join(text for column in chain(*groups) for text in chain([column.heading], *column.cells))
 
 
 def _notes(comparison: Comparison, printed: str, marks: Sequence[str]) -> list[str]:
@@ -275,7 +307,7 @@ def _notes(comparison: Comparison, printed: str, marks: Sequence[str]) -> list[s
     return [note for mark, note in notes.items() if mark in printed]
 
 
-def _tabular(groups: Sequence[_Group], page: slice, is_first: bool, is_stretched: bool) -> list[str]:
+def _tabular(groups: Sequence[_Group], page: Sequence[int], is_first: bool, is_stretched: bool) -> list[str]:
     """Format one block of columns. Several blocks are stretched to the same width, and share their rules."""
     columns = [column for group in groups for column in group]
     sides = ("l" * len(groups[0])).ljust(len(columns), "r")
@@ -283,25 +315,36 @@ def _tabular(groups: Sequence[_Group], page: slice, is_first: bool, is_stretched
     layout = rf"{{tabular*}}{{\linewidth}}{{@{{\extracolsep{{\fill}}}}{sides}}}"
     lines = [rf"\begin{layout}" if is_stretched else rf"\begin{{tabular}}{{{sides}}}"]
     lines += [r"\toprule" if is_first else "", " & ".join(headings) + r" \\", r"\midrule"]
-    rows = list(zip(*(column.cells[page] for column in columns), strict=True))
-    for above, row in zip([*rows[:1], *rows], rows, strict=False):
-        if len(groups[0]) > 1 and row[0] != above[0]:  # the next workload
+    rows = [list(zip_longest(*(column.cells[row] for column in columns), fillvalue="")) for row in page]
+    for above, row in zip([[], *rows], rows, strict=False):
+        if len(above) > 1:  # this shows which lines belong together
             lines.append(r"\addlinespace[2pt]")
-        cells = [_wrapped(cell, _MAX_NAME, "t", side) for cell, side in zip(row, sides, strict=True)]
-        lines.append(" & ".join(cells) + r" \\")
+        for texts in filter(any, row):
+            cells = zip(texts, columns, sides, strict=True)
+            lines.append(" & ".join(_wrapped(text, one.max_width, "t", side) for text, one, side in cells) + r" \\")
     lines += [r"\bottomrule", r"\end{tabular*}" if is_stretched else r"\end{tabular}", r"\par\smallskip"]
     return list(filter(None, lines))
 
 
+def _words(text: str, width: int) -> Iterator[str]:
+    """Split a text where a line may break. A number keeps the word after it, which may be its unit."""
+    for word in re.split(r"(?<= )(?<!\d )", text):
+        if _width(word.rstrip()) <= width:
+            yield word
+            continue
+        for part in re.split(r"(?<=[a-z]{2})(?=[A-Z])|(?<=[a-z]{2}[-+_/])", word):
+            # A part that no column could hold breaks anywhere.
+            yield from part if _width(part.rstrip()) > _MAX_VALUE else [part]
+
+
 @lru_cache(maxsize=4096)
 def _lines(text: str, width: int) -> list[str]:
-    if _width(text) <= width:
-        return [text]
-    if width < _MAX_NAME:  # the column is as wide as its longest word
-        return textwrap.wrap(text, max(1, width * len(text) // _width(text)), break_long_words=False)
-    # Characters differ in width, so the widest line decides how many fit.
-    attempts = (textwrap.wrap(text, characters) for characters in range(width, 0, -1))
-    return next(lines for lines in attempts if all(_width(line) <= width for line in lines))
+    lines = [""]
+    for word in _words(text, width):
+        if lines[-1] and _width((lines[-1] + word).rstrip()) > width:
+            lines.append("")
+        lines[-1] += word
+    return [line.rstrip() for line in lines]
 
 
 def _wrapped(text: str, width: int, baseline: str, side: str) -> str:

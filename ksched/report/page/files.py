@@ -5,13 +5,11 @@ from __future__ import annotations
 import base64
 import zlib
 
-import pandas as pd
-
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.charts.figure import Figure, pdf
 from ksched.report.charts.printing import COLUMN_WIDTH
 from ksched.report.export.latex import page_table
-from ksched.report.export.load_curves import to_csv
+from ksched.report.export.spreadsheet import table_csv
 from ksched.report.page.tables import Matrix, file_name, legends
 
 MAIN_TABLE = "tables/main.tex"
@@ -60,17 +58,18 @@ class PageFiles:
     def add_table(self, table: Matrix, title: str, workload: str = "") -> list[str]:
         """Format a table as CSV and LaTeX, and return their paths."""
         name = file_name(title.partition(";")[0].lower())[:_MAX_STEM]
-        first = f"page-tables/{_folder(self._comparison, workload)}{name}"
+        first = _folder(self._comparison, workload) + name
         stem = first
         number = 1
-        while f"{stem}.csv" in self.contents:
+        while f"page-tables/{stem}.csv" in self.contents:
             number += 1
             stem = f"{first}-{number}"
         if _folder(self._comparison, workload):
             title += f", on {self._comparison.answer.workloads[workload]}"
-        self.contents[f"{stem}.csv"] = to_csv(_frame(table)).encode()
-        self.contents[f"{stem}.tex"] = page_table(self._comparison, table, title, self._legends).encode()
-        return [f"{stem}.csv", f"{stem}.tex"]
+        as_csv, as_latex = (f"page-tables/{stem}.{suffix}" for suffix in ("csv", "tex"))
+        self.contents[as_csv] = table_csv(table)
+        self.contents[as_latex] = page_table(self._comparison, table, title, stem, self._legends).encode()
+        return [as_csv, as_latex]
 
     def embedded(self) -> dict[str, str]:
         """Encode the files for the page, the smallest first, as far as its budget allows.
@@ -86,20 +85,3 @@ class PageFiles:
                 break
             encoded[path] = base64.b64encode(compressed[path]).decode()
         return encoded
-
-
-def _frame(table: Matrix) -> pd.DataFrame:
-    """Spread the cells over columns: each value is followed by its change and its test."""
-    headings = [table.corner]
-    columns = [[head for head, _ in table.rows]]
-    for position, heading in enumerate(table.columns):
-        cells = [row[position] for _, row in table.rows]
-        headings.append(heading)
-        columns.append([cell.value_text for cell in cells])
-        details = [{"change": cell.change_text, **cell.test} for cell in cells]
-        for label in dict.fromkeys(label for of_cell in details for label in of_cell):
-            texts = [of_cell.get(label, "") for of_cell in details]
-            if any(texts):
-                headings.append(f"{heading}: {label}")
-                columns.append(texts)
-    return pd.DataFrame(list(zip(*columns, strict=True)), columns=headings)

@@ -7,7 +7,7 @@ import math
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from functools import cache
+from functools import cache, partial
 from itertools import chain, pairwise
 from statistics import fmean
 from typing import TYPE_CHECKING, Any
@@ -36,26 +36,13 @@ from ksched.report.data.results import Run
 from ksched.report.page.files import MAIN_TABLE, PageFiles, figure_anchor
 from ksched.report.page.first_page import first_figures
 from ksched.report.page.metric_tables import other_metrics_table, tests_table
-from ksched.report.page.numbers import NOTHING, listed, scale
-from ksched.report.page.overview import (
-    MAX_NAMED,
-    describe_workload,
-    notation,
-    policy_descriptions,
-    scope,
-    table_notes,
-)
+from ksched.report.page.numbers import listed, scale
+from ksched.report.page.overview import MAX_NAMED, describe_workload, notation, policy_descriptions, scope, table_notes
 from ksched.report.page.panel_table import panel_table
 from ksched.report.page.sections.explanation import explanation
 from ksched.report.page.summary_table import all_rows, summary_table
-from ksched.report.page.tables import (
-    Cell,
-    Matrix,
-    Section,
-    job_counts,
-    legends,
-    means_table,
-)
+from ksched.report.page.tables import Cell, Matrix, Section, job_counts, legends, means_table
+from ksched.report.page.values import MISSING, Amount, Phrase
 from ksched.report.views.node_use import first_replicate, gantt, replicate_title
 from ksched.report.views.series import unscheduled_table
 from ksched.report.views.sweep_points import changes_workload
@@ -69,6 +56,7 @@ SPEC_BUDGET = 4_000_000
 MAX_CARDS = 12
 """Maximum number of policies described individually."""
 _MAX_UNBROKEN = 16
+_POINTS = partial(points_text, flags=",")
 STATISTICS_PAGE = "docs/background/statistics.md"
 _CODE = re.compile(r"(?<![\w`])(?::[a-z]+:(?=`))?(?P<marks>``?)(?P<code>[^`\n]+)(?P=marks)(?![\w`])")
 """Text in one or two backticks, after a Sphinx role if there is one. A backtick within a word is not a mark."""
@@ -371,16 +359,19 @@ def _score_cells(verdict: Mapping[str, Any], plugins: Sequence[str], chosen: boo
     """Format each plugin's points above its normalised score and weight, or a rejected node's reason."""
     if verdict["total"] is None:
         reason = verdict["reason"] or ("not evaluated" if not verdict["looked_at"] else "rejected")
-        return [*(Cell(NOTHING) for _ in plugins), Cell(NOTHING, reason)]
-    cells = []
-    for plugin in plugins:
-        score = verdict["scores"].get(plugin)
-        if score is None:
-            cells.append(Cell(NOTHING))
-        else:
-            parts = f"{points_text(score['normalized'])} × {score['weight']}" if score["weight"] > 1 else ""
-            cells.append(Cell(points_text(score["points"], ","), parts, test={"raw score": f"{score['raw']:g}"}))
-    return [*cells, Cell(points_text(verdict["total"], ","), "chosen" if chosen else "", "chosen" if chosen else "")]
+        return [*(Cell(MISSING) for _ in plugins), Cell(MISSING, reason)]
+    cells = [_score_cell(verdict["scores"].get(plugin)) for plugin in plugins]
+    total = Amount(verdict["total"], "", _POINTS)
+    return [*cells, Cell(total, "chosen", "chosen") if chosen else Cell(total)]
+
+
+def _score_cell(score: Mapping[str, float] | None) -> Cell:
+    if score is None:
+        return Cell(MISSING)
+    factors = {"score": Amount(score["normalized"], "", points_text), "weight": Amount(score["weight"], "", str)}
+    detail = Phrase("{} × {}" if score["weight"] > 1 else "", factors)
+    raw = Amount(score["raw"], "", "{:g}".format)
+    return Cell(Amount(score["points"], "", _POINTS), detail, test={"raw score": raw})
 
 
 def _provenance(comparison: Comparison) -> list[tuple[str, str]]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from itertools import product
 
@@ -11,14 +11,7 @@ from ksched.report.analysis.difference import MetricColumn
 from ksched.report.answer.columns import columns_of
 from ksched.report.metrics.registry import has_shipped_code
 from ksched.report.page.summary_table import summary_table
-from ksched.report.page.tables import (
-    Cell,
-    Matrix,
-    Section,
-    column_scale,
-    metric_cell,
-    metric_columns,
-)
+from ksched.report.page.tables import TEST_RESULTS, Cell, Matrix, Section, column_scale, metric_cell, metric_columns
 
 MAX_CELLS = 3000
 """A larger study has its other metrics in comparison.csv only."""
@@ -50,7 +43,7 @@ def _values(comparison: Comparison, workload: str, column: MetricColumn) -> tupl
     return comparison.metrics[column.metric].unit_of(column.part), *(f"{mean:.{_DIGITS}g}" for mean in means)
 
 
-def tests_table(comparison: Comparison, wanted: Collection[str] = ()) -> Matrix:
+def tests_table(comparison: Comparison, wanted: Sequence[str] = ("change", *TEST_RESULTS)) -> Matrix:
     """Tabulate the test of each primary metric, for each workload and policy that has one, in all or some columns."""
     tests = {}
     for column in columns_of(comparison, comparison.primary):
@@ -59,8 +52,7 @@ def tests_table(comparison: Comparison, wanted: Collection[str] = ()) -> Matrix:
             cell = metric_cell(comparison, policy, workload, column, shown)
             place = f", {comparison.answer.workloads[workload]}" if len(comparison.workloads) > 1 else ""
             if cell.verdict or cell.interval:
-                tests[f"{column.title}{place}: {policy}"] = {"change": cell.small, **cell.test}
-    filled = dict.fromkeys(heading for test in tests.values() for heading, text in test.items() if text)
-    headings = [heading for heading in wanted or filled if heading in filled]
+                tests[f"{column.title}{place}: {policy}"] = {"change": cell.marked_change, **cell.test}
+    headings = [heading for heading in wanted if any(heading in test for test in tests.values())]
     rows = [(name, [Cell(test.get(heading, "")) for heading in headings]) for name, test in tests.items()]
     return Matrix("Intervals and p-values", headings, rows)

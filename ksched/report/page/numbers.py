@@ -84,14 +84,9 @@ def _digits(size: float) -> int:
     return 0 if size >= 1000 else 1 if size >= 10 else 2
 
 
-def row_scale(row: Mapping[str, Any]) -> Scale:
-    """Return the scale of one row of the comparison."""
-    return scale(str(row["unit"]), row["value"], row["baseline"])
-
-
 def p_text(p: float) -> str:
-    """Format as 0.012, or < 0.001."""
-    return NOTHING if math.isnan(p) else f"< {MIN_P}" if p < MIN_P else f"{p:.3f}"
+    """Format as 0.012, or < 0.001; "" if there was no test."""
+    return "" if math.isnan(p) else f"< {MIN_P}" if p < MIN_P else f"{p:.3f}"
 
 
 def shared_scale(unit: str, values: Iterable[float]) -> Scale:
@@ -154,23 +149,13 @@ def shown_change(row: Mapping[Any, Any]) -> Change:
     return Change(row["relative" if relative else "diff"], is_relative=relative)
 
 
-def change(row: Mapping[Any, Any], shown: Scale | None = None) -> str:
-    """Format the :func:`shown_change` of a row."""
-    return change_text(shown_change(row), shown or row_scale(row))
-
-
 def change_text(change: Change, shown: Scale) -> str:
-    """Format a change: "−72.2% [−80.3, −61.0]". If it is absolute, it has the unit of ``shown``."""
-    diff, low, high, relative = change
-    chosen = Scale(1.0, 1, "%") if relative else shown
-    # No number of decimals shows these, so they must not add any.
-    diff, low, high = (0.0 if round(value / chosen.factor, 6) == 0 else value for value in (diff, low, high))
-    # A number printed as 0 would hide its sign. Decimals are shared, unless the smallest number needs several more.
-    smallest, middle, _ = sorted(abs(diff if math.isnan(value) else value) for value in (diff, low, high))
-    chosen = _resolving(_resolving(chosen, smallest, chosen.digits + 1), middle, 6)
-    of_diff, of_low, of_high = (_resolving(chosen, value, 6) for value in (diff, low, high))
-    text = f"{of_diff.signed(diff)}%" if relative else of_diff.difference(diff)
-    return text if math.isnan(low) else f"{text} [{of_low.signed(low)}, {of_high.signed(high)}]"
+    """Format the size of a change: "−72.2%". If it is absolute, it has the unit of ``shown``."""
+    chosen = Scale(1.0, 1, "%") if change.is_relative else shown
+    # A number printed as 0 would hide its sign, so it gets more decimals, unless none would show it.
+    if round(change.size / chosen.factor, 6):
+        chosen = _resolving(chosen, change.size, 6)
+    return f"{chosen.signed(change.size)}%" if change.is_relative else chosen.difference(change.size)
 
 
 def size_text(change: Change, unit: str) -> str:
@@ -189,17 +174,21 @@ def range_text(change: Change, unit: str, *, signed: bool = True) -> str:
     low, high = change.low, change.high
     if not signed:
         low, high = sorted((abs(low), abs(high)))
-    if change.is_relative or unit == "%":
-        first, last = _percent_scale(low), _percent_scale(high)
-        suffix = "%" if change.is_relative else " pp"
-    else:
-        first = last = shared_scale(unit, [low, high])
-        suffix = first.suffix
+    first, last = range_scales(change._replace(low=low, high=high), unit)
     if signed:
-        return f"{first.signed(low)} to {last.signed(high)}{suffix}"
+        return f"{first.signed(low)} to {last.signed(high)}{last.suffix}"
     if first.plain(low) == last.plain(high):
-        return f"{first.plain(low)}{suffix}"
-    return f"{first.plain(low)} to {last.plain(high)}{suffix}"
+        return last.value(high)
+    return f"{first.plain(low)} to {last.value(high)}"
+
+
+def range_scales(change: Change, unit: str) -> tuple[Scale, Scale]:
+    """Choose the scales of both ends of an interval. The second has their unit."""
+    if change.is_relative or unit == "%":
+        suffix = "%" if change.is_relative else " pp"
+        return _percent_scale(change.low), replace(_percent_scale(change.high), suffix=suffix)
+    shared = shared_scale(unit, [change.low, change.high])
+    return shared, shared
 
 
 def _percent_scale(percent: float) -> Scale:

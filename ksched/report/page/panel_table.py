@@ -6,6 +6,7 @@ from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.panel import Ranking, stored_ranking
 from ksched.report.page.numbers import shared_scale
 from ksched.report.page.tables import Cell, Matrix
+from ksched.report.page.values import Amount
 
 
 def panel_table(comparison: Comparison) -> Matrix | None:
@@ -18,10 +19,11 @@ def panel_table(comparison: Comparison) -> Matrix | None:
     cells: dict[str, list[Cell]] = {policy: [] for policy in ranking.policies}
     for part in parts:
         standings = [standing for standing in ranking.standings if standing.part == part]
-        shown = shared_scale(metric.unit_of(part), [one.value for one in standings if one.value is not None])
+        unit = metric.unit_of(part)
+        shown = shared_scale(unit, [one.value for one in standings if one.value is not None])
         for standing in standings:
-            text = "" if standing.value is None else shown.value(standing.value)
-            cells[standing.policy].append(Cell(text, standing.fault))
+            value = "" if standing.value is None else Amount(standing.value, unit, shown.value)
+            cells[standing.policy].append(Cell(value, standing.fault))
     title = f"The panel of {len(cells)} built-in policies"
     return Matrix(title, [metric.heading(part) for part in parts], list(cells.items()), "policy", _method(ranking))
 

@@ -8,13 +8,15 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 
 from rich.text import Text
 
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.analysis.difference import MetricColumn
 from ksched.report.answer.differences import recorded_value
-from ksched.report.page.tables import UNEQUAL_WORK, Cell, Matrix, column_scale, metric_cell
+from ksched.report.page.tables import Cell, Matrix, column_scale, metric_cell
+from ksched.report.page.values import Amount
 
 RECORDED = "recorded"
 STYLES = {"better": "green", "worse": "red", "higher": "cyan", "lower": "cyan", "neutral": "cyan"}
@@ -40,9 +42,16 @@ def all_rows(comparison: Comparison, workloads: Sequence[str]) -> list[Row]:
 
 
 def summary_table(
-    comparison: Comparison, rows: Sequence[Row] | None = None, policies: Sequence[str] | None = None
+    comparison: Comparison,
+    rows: Sequence[Row] | None = None,
+    policies: Sequence[str] | None = None,
+    *,
+    units: bool = True,
 ) -> Matrix:
-    """Tabulate all rows and policies, or the given ones. The patches and the cluster's own record come last."""
+    """Tabulate all rows and policies, or the given ones. The patches and the cluster's own record come last.
+
+    Without ``units``, a reader sees bare numbers, for a layout that has the unit in a heading.
+    """
     if rows is None:
         rows = all_rows(comparison, comparison.workloads)
     if policies is None:
@@ -52,8 +61,11 @@ def summary_table(
     lines = []
     for position, (workload, column) in enumerate(rows):
         shown = column_scale(comparison, [column], [workload])
+        if not units:
+            shown = replace(shown, suffix="")
+        unit = comparison.metrics[column.metric].unit_of(column.part)
         cells = [metric_cell(comparison, policy, workload, column, shown) for policy in policies]
-        cells += [Cell(shown.value(values[position])) for values in references.values()]
+        cells += [Cell(Amount(values[position], unit, shown.value)) for values in references.values()]
         lines.append((titles[position], cells))
     return Matrix("", [*policies, *references], lines, corner)
 
@@ -86,15 +98,17 @@ def _row_titles(comparison: Comparison, rows: Sequence[Row]) -> tuple[str, list[
     return "", [f"{workload}: {metric}" for workload, metric in zip(workloads, metrics, strict=True)]
 
 
-def split_columns(widths: Sequence[int], available: int) -> list[list[int]]:
-    """Divide columns among tables of an ``available`` width. Each table begins with the first, the baseline."""
-    tables = [[0]]
-    for position in range(1, len(widths)):
-        used = sum(widths[column] for column in tables[-1])
-        if len(tables[-1]) > 1 and used + widths[position] > available:
-            tables.append([0])
-        tables[-1].append(position)
-    return tables
+def split(sizes: Sequence[int], available: int, repeated: Collection[int]) -> list[list[int]]:
+    """Divide the positions of columns or rows into parts of an ``available`` size. Each has the ``repeated`` ones."""
+    parts = [list(repeated)]
+    for position, size in enumerate(sizes):
+        if position in repeated:
+            continue
+        used = sum(sizes[taken] for taken in parts[-1])
+        if len(parts[-1]) > len(repeated) and used + size > available:
+            parts.append(list(repeated))
+        parts[-1].append(position)
+    return [sorted(part) for part in parts]
 
 
 def text_lines(table: Matrix, width: int, subjects: Collection[str]) -> list[Text]:
@@ -106,7 +120,7 @@ def text_lines(table: Matrix, width: int, subjects: Collection[str]) -> list[Tex
     columns = _fitted_columns(table, available, subjects)
 
     lines: list[Text] = []
-    for group in split_columns([column[0].cell_len for column in columns], available):
+    for group in split([column[0].cell_len for column in columns], available, repeated=[0]):  # the baseline
         if lines:
             lines.append(Text())
         for title, *cells in _side_by_side([titles, *(columns[position] for position in group)]):
@@ -147,9 +161,9 @@ def _text_column(table: Matrix, position: int, *, with_changes: bool, is_narrow:
     heading = [Text(_GAP + line, "bold") for line in lines]
     parts = [[*heading, *(Text(_GAP + cell.text) for cell in cells)]]
     if with_changes and any(cell.small for cell in cells):
-        changes = [Text(_GAP + cell.small.removesuffix(UNEQUAL_WORK), STYLES.get(cell.tone, "")) for cell in cells]
+        changes = [Text(_GAP + str(cell.change or cell.detail), STYLES.get(cell.tone, "")) for cell in cells]
         parts.append([Text(f"{_GAP}change", "bold"), *changes])
-    parts.append([Text(_mark(cell), STYLES.get(cell.tone, "")) for cell in cells])
+    parts.append([Text(cell.marks, STYLES.get(cell.tone, "")) for cell in cells])
     return [Text().join(line) for line in _side_by_side([_padded(part) for part in parts])]
 
 
@@ -170,12 +184,6 @@ def _heading_lines(name: str, is_narrow: bool) -> list[str]:
                 lines.append("")
             lines[-1] += word
     return lines
-
-
-def _mark(cell: Cell) -> str:
-    if cell.small.endswith(UNEQUAL_WORK):
-        return UNEQUAL_WORK
-    return "*" if cell.is_significant else ""
 
 
 def _padded(texts: Sequence[Text], *, is_left: bool = False) -> TextColumn:

@@ -7,7 +7,7 @@ import math
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pandas as pd
 
@@ -16,18 +16,8 @@ from ksched.report.analysis.difference import VERDICTS, Difference, MetricColumn
 from ksched.report.answer.columns import columns_of
 from ksched.report.answer.differences import from_baseline, is_marked_incomparable, is_of_subset
 from ksched.report.answer.sentences import VERDICT_NAMES, caveat
-from ksched.report.page.numbers import (
-    Change,
-    Scale,
-    change_text,
-    in_unit_of,
-    listed,
-    p_text,
-    range_text,
-    scale,
-    separating,
-    shared_scale,
-)
+from ksched.report.page.numbers import Scale, in_unit_of, listed, p_text, scale, separating, shared_scale
+from ksched.report.page.values import Amount, Phrase, Value, delta, interval
 
 if TYPE_CHECKING:
     from ksched.report.charts.figure import Figure
@@ -35,42 +25,69 @@ if TYPE_CHECKING:
 OTHER_PODS = "\N{DAGGER}"
 OTHER_PODS_LEGEND = f"{OTHER_PODS} policy vs baseline over the pods, jobs and replicates with a value under both"
 UNEQUAL_WORK = "\N{DOUBLE DAGGER}"
-_INTERVAL = "95% CI"
+INTERVAL = "95% CI"
 _MAX_REASONS = 4
 _P_VALUES = {
     "p_typical": "unadjusted p",
     "p_holm": "Holm-adjusted p",
     "p_variants": "p adjusted for the choice among variants",
 }
+TEST_RESULTS = ("verdict", "better/tied/worse", "typical change", INTERVAL, *_P_VALUES.values(), "note")
+"""The names of the results that a test can have, in their order."""
 
 
 @dataclass(frozen=True)
 class Cell:
-    """One cell of a matrix: main text, a smaller second line, and its colour.
+    """One cell of a matrix, with its colour. Below its value is either a ``detail`` or its change from the baseline.
 
-    Below a value, the second line is the change from the baseline's. ``test`` has the results of that change's test by
-    their names, for the page's tooltip, the table of tests and the CSV file.
+    ``test`` has the results of that change's test by their names, for the tooltip, the table of tests and the CSV file.
     """
 
-    text: str
-    small: str = ""
+    value: Value
+    detail: Phrase | str = ""
     tone: str = ""
-    test: Mapping[str, str] = field(default_factory=dict)
+    test: Mapping[str, Value] = field(default_factory=dict)
+    change: Value = ""
+    is_no_win: bool = False
+    """Whether the change favours a side that may not win."""
+
+    @property
+    def marked_change(self) -> Value:
+        """Its change, with the mark of one that is no win."""
+        if self.is_no_win:
+            return Phrase("{}" + UNEQUAL_WORK, {"": self.change, "no win": "yes"})
+        return self.change
+
+    @property
+    def whole(self) -> Phrase:
+        """All that it holds, by name."""
+        details = self.detail.parts if isinstance(self.detail, Phrase) else {"remark": self.detail}
+        return Phrase("{}", {"": self.value, **details, "change": self.marked_change, **self.test})
+
+    @property
+    def text(self) -> str:
+        """Its first line."""
+        return str(self.value)
+
+    @property
+    def small(self) -> str:
+        """Its second line."""
+        return str(self.marked_change or self.detail)
 
     @property
     def interval(self) -> str:
         """The confidence interval of its change; "" without one."""
-        return self.test.get(_INTERVAL, "")
+        return str(self.test.get(INTERVAL, ""))
 
     @property
     def verdict(self) -> str:
         """The verdict in words; "" unless the metric is tested."""
-        return self.test.get("verdict", "")
+        return str(self.test.get("verdict", ""))
 
     @property
     def hint(self) -> str:
         """Its tooltip."""
-        return "; ".join(f"{label}: {text}" for label, text in self.test.items() if text)
+        return "; ".join(f"{label}: {result}" for label, result in self.test.items())
 
     @property
     def is_significant(self) -> bool:
@@ -78,16 +95,9 @@ class Cell:
         return self.tone in VERDICTS
 
     @property
-    def change_text(self) -> str:
-        """Its change from the baseline, with a star if that is significant; "" if its second line is no change."""
-        if self.tone not in VERDICT_NAMES:
-            return ""
-        return f"{self.small}*" if self.is_significant else self.small
-
-    @property
-    def value_text(self) -> str:
-        """Its texts other than a change, in one line."""
-        return f"{self.text} ({self.small})" if self.small and not self.change_text else self.text
+    def marks(self) -> str:
+        """The marks that follow its change."""
+        return UNEQUAL_WORK * self.is_no_win + "*" * self.is_significant
 
 
 @dataclass(frozen=True)
@@ -187,45 +197,53 @@ def metric_cell(
 ) -> Cell:
     """Build a cell with a policy's mean, its difference from the baseline and, for a primary metric, the verdict."""
     shown = shown or column_scale(comparison, [column], [workload])
-    own = shown.value(comparison.mean(policy, workload, column.metric, column.part))
+    unit = comparison.metrics[column.metric].unit_of(column.part)
+    value: Value = Amount(comparison.mean(policy, workload, column.metric, column.part), unit, shown.value)
     difference = from_baseline(comparison, policy, workload, column)
     row = comparison.row(policy, workload, column.metric, column.part)
     if difference is None or row is None:
-        return Cell(own)
+        return Cell(value)
     if is_of_subset(comparison, row):
-        own = f"{shown.value(difference.value)} vs {shown.value(difference.other_value)}{OTHER_PODS}"
+        own, other = (Amount(number, unit, shown.value) for number in (difference.value, difference.other_value))
+        value = Phrase("{} vs {}" + OTHER_PODS, {"": own, "baseline": other, "common jobs only": "yes"})
+
+    change: Value = delta(difference.readable_change, unit, shown)
     if difference.verdict == "equal":
-        return Cell(own, "equal", "equal")
-
-    change = change_text(difference.readable_change, shown)
+        return Cell(value, tone="equal", change=Phrase("equal", {"": change}))
     if difference.is_tie:
-        change = "equal" if difference.is_zero else "tie"
-    if is_marked_incomparable(comparison, row):
-        change += UNEQUAL_WORK
-    test = {"verdict": verdict_text(difference), "better/tied/worse": replicate_counts(difference)}
-    typical = change_on_shared_scale(comparison, row) if difference.interval else None
-    # The interval of a resampled trace belongs to its own change.
-    if typical and not difference.is_resampled:
-        test["typical change"] = change_text(Change(typical.size, is_relative=typical.is_relative), shown)
-    test[_INTERVAL] = range_text(typical, difference.unit) if typical else ""
-    test |= {label: "" if math.isnan(row[key]) else p_text(row[key]) for key, label in _P_VALUES.items()}
-    test["note"] = str(row["note"])
-    return Cell(own, change, difference.verdict, test)
+        change = Phrase("equal" if difference.is_zero else "tie", {"": change})
+    test = _test_results(comparison, difference, row, shown)
+    return Cell(value, "", difference.verdict, test, change, is_no_win=is_marked_incomparable(comparison, row))
 
 
-def verdict_text(difference: Difference) -> str:
-    """State the verdict on a primary metric, or why it has none."""
-    if math.isnan(difference.decision.p_holm):
-        return ""
-    return caveat(difference) or VERDICT_NAMES[difference.verdict]
+def _test_results(
+    comparison: Comparison, difference: Difference, row: Mapping[str, Any], shown: Scale
+) -> dict[str, Value]:
+    """Collect those results that a difference has. Only a primary metric has a verdict, or a reason for having none."""
+    results: dict[str, Value] = {}
+    if not math.isnan(difference.decision.p_holm):
+        results["verdict"] = caveat(difference) or VERDICT_NAMES[difference.verdict]
+    # Draws from a recorded trace are no evidence.
+    if difference.found.n > 1 and not difference.is_resampled:
+        results["better/tied/worse"] = _replicate_counts(difference)
+    if difference.interval:
+        typical = change_on_shared_scale(comparison, row)
+        # The interval of a resampled trace belongs to its own change.
+        if not difference.is_resampled:
+            results["typical change"] = delta(typical, difference.unit, shown)
+        results[INTERVAL] = interval(typical, difference.unit)
+    results |= {label: Amount(row[key], "", p_text) for key, label in _P_VALUES.items() if not math.isnan(row[key])}
+    if row["note"]:
+        results["note"] = str(row["note"])
+    return results
 
 
-def replicate_counts(difference: Difference) -> str:
-    """Format in how many replicates a policy is better, tied and worse: "7/0/1"; "" if that is no evidence."""
-    if difference.found.n < 2 or difference.is_resampled:
-        return ""
-    wins, ties, losses = difference.counts
-    return f"{wins} higher, {losses} lower" if difference.metric.better == "none" else f"{wins}/{ties}/{losses}"
+def _replicate_counts(difference: Difference) -> Phrase:
+    """Count the replicates in which a policy is better, tied and worse: "7/0/1"."""
+    wins, ties, losses = (Amount(count, "", str) for count in difference.counts)
+    if difference.metric.better == "none":
+        return Phrase("{} higher, {} lower", {"higher": wins, "lower": losses, "tied": ties})
+    return Phrase("{}/{}/{}", {"better": wins, "tied": ties, "worse": losses})
 
 
 def legends(comparison: Comparison, shown: Collection[tuple[str, MetricColumn]] | None = None) -> list[str]:
@@ -298,7 +316,7 @@ def job_counts(comparison: Comparison) -> Matrix:
     names = {} if comparison.timed else {"still_running": "placed", "never_started": "not placed"}
     heads = [names.get(state, state.replace("_", " ")) for state in counts]
     rows = [
-        (policy, [Cell(shown.plain(values[i])) for values in counts.values()])
+        (policy, [Cell(Amount(values[i], "", shown.plain)) for values in counts.values()])
         for i, policy in enumerate(comparison.policies)
     ]
     workloads = len(comparison.workloads)
@@ -317,5 +335,5 @@ def _total(comparison: Comparison, policy: str, metric: str) -> float:
 def means_table(title: str, frame: pd.DataFrame, corner: str, unit: str) -> Matrix:
     """Show a frame of means over the seeds, which share a unit."""
     shown = scale(unit, *frame.to_numpy(dtype=float).ravel().tolist())
-    rows = [(str(name), [Cell(shown.value(float(value))) for value in row]) for name, *row in frame.itertuples()]
+    rows = [(str(name), [Cell(Amount(value, unit, shown.value)) for value in row]) for name, *row in frame.itertuples()]
     return Matrix(title, [str(name) for name in frame.columns], rows, corner, "Means over the seeds.")

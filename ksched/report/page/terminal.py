@@ -20,11 +20,7 @@ from ksched.report.page.metric_tables import tests_table
 from ksched.report.page.overview import describe_workloads, policy_descriptions, scope, table_notes
 from ksched.report.page.sections.explanation import explanation
 from ksched.report.page.summary_table import all_rows, summary_table, text_lines
-from ksched.report.page.tables import (
-    Matrix,
-    job_counts,
-    legends,
-)
+from ksched.report.page.tables import Matrix, job_counts, legends
 
 _TESTS = ("verdict", "95% CI", "typical change")
 MAX_POLICIES = 6

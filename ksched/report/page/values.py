@@ -1,135 +1,69 @@
-"""The values that a table holds.
+"""The values that a table holds: texts, numbers with their units, and phrases that are made of these.
 
-Each is data first. ``str(value)`` rounds it for the page, the terminal and LaTeX, and ``value.fields()`` gives the
-plain numbers for a spreadsheet. No code turns a formatted number back into a value.
+``str(value)`` rounds a value for the page, the terminal and LaTeX, while a spreadsheet gets its plain numbers.
+No code turns a formatted number back into a value.
 """
 
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass
-from typing import NamedTuple, Protocol
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
 
-from ksched.report.page.numbers import Change, Scale, change_text, p_text, range_text
-
-
-class Field(NamedTuple):
-    """One cell of a spreadsheet: a number in its unit, or a text. ``part`` tells the fields of one value apart."""
-
-    content: float | str
-    unit: str = ""
-    part: str = ""
-
-
-class Value(Protocol):
-    """Something that a table shows."""
-
-    def __str__(self) -> str:
-        """Format the value for a reader."""
-
-    def fields(self) -> list[Field]:
-        """Return the value's unrounded parts."""
+from ksched.report.page.numbers import NOTHING, Change, Scale, change_text, range_scales
 
 
 @dataclass(frozen=True)
-class Words:
-    """A text, such as a name or a verdict. It stays text even if it resembles a number or a date."""
-
-    text: str
-
-    def __str__(self) -> str:
-        return self.text
-
-    def fields(self) -> list[Field]:
-        """Return the text."""
-        return [Field(self.text)]
-
-
-@dataclass(frozen=True)
-class Quantity:
-    """A number in its ``unit``, and the scale on which a reader sees it. NaN is a missing number."""
+class Amount:
+    """A number in its ``unit``, and the function that formats it for a reader. NaN is a missing number."""
 
     number: float
     unit: str
-    shown: Scale
+    format: Callable[[float], str] = field(compare=False)
 
     def __str__(self) -> str:
-        return self.shown.value(self.number)
-
-    def fields(self) -> list[Field]:
-        """Return the number in its own unit, whichever unit the page shows."""
-        return [Field(self.number, self.unit)]
+        return self.format(self.number)
 
 
 @dataclass(frozen=True)
-class Delta:
-    """The change of a metric that is measured in ``unit``."""
+class Phrase:
+    """Values that a reader sees as one text: ``pattern`` has a ``{}`` for each of the first ``parts``.
 
-    change: Change
-    unit: str
-    shown: Scale
+    In a spreadsheet, every part is a column with its name. The part named "" stands for the whole phrase.
+    """
 
-    def __str__(self) -> str:
-        return change_text(self.change, self.shown)
-
-    def fields(self) -> list[Field]:
-        """Return the size of the change."""
-        return [Field(self.change.size, _unit_of_change(self.change, self.unit))]
-
-
-@dataclass(frozen=True)
-class Interval:
-    """The confidence interval of the change of a metric that is measured in ``unit``."""
-
-    change: Change
-    unit: str
+    pattern: str
+    parts: Mapping[str, Value]
 
     def __str__(self) -> str:
-        return range_text(self.change, self.unit)
-
-    def fields(self) -> list[Field]:
-        """Return both ends."""
-        unit = _unit_of_change(self.change, self.unit)
-        return [Field(self.change.low, unit, "low"), Field(self.change.high, unit, "high")]
+        return self.pattern.format(*self.parts.values())
 
 
-def _unit_of_change(change: Change, unit: str) -> str:
+Value = str | Amount | Phrase
+"""A ``str`` is a name or other words, never a formatted number."""
+MISSING = Amount(math.nan, "", lambda _: NOTHING)
+
+
+def percent(share: float) -> Amount:
+    """Express a share of 1 in percent, which a reader sees without decimals."""
+    return Amount(100 * share, "%", "{:.0f}%".format)
+
+
+def delta(change: Change, unit: str, shown: Scale) -> Amount:
+    """Return the size of the change of a metric that is measured in ``unit``."""
+    return Amount(change.size, _unit_of(change, unit), lambda _: change_text(change, shown))
+
+
+def interval(change: Change, unit: str) -> Phrase:
+    """Return the confidence interval of such a change."""
+    first, last = range_scales(change, unit)
+    low = Amount(change.low, _unit_of(change, unit), first.signed)
+    high = Amount(change.high, _unit_of(change, unit), lambda high: last.signed(high) + last.suffix)
+    return Phrase("{} to {}", {"low": low, "high": high})
+
+
+def _unit_of(change: Change, unit: str) -> str:
     if change.is_relative:
         return "%"
     # "2% more" would be ambiguous for a metric that is itself a percentage.
     return "pp" if unit == "%" else unit
-
-
-@dataclass(frozen=True)
-class Tally:
-    """In how many replicates a policy is better, tied and worse; or higher and lower, if neither is better."""
-
-    wins: int
-    ties: int
-    losses: int
-    has_direction: bool = True
-
-    def __str__(self) -> str:
-        if self.has_direction:
-            return f"{self.wins}/{self.ties}/{self.losses}"
-        return f"{self.wins} higher, {self.losses} lower"
-
-    def fields(self) -> list[Field]:
-        """Return the three counts."""
-        parts = ("better", "tied", "worse") if self.has_direction else ("higher", "tied", "lower")
-        counts = (self.wins, self.ties, self.losses)
-        return [Field(count, part=part) for count, part in zip(counts, parts, strict=True)]
-
-
-@dataclass(frozen=True)
-class Probability:
-    """A p-value; NaN if there was no test."""
-
-    p: float
-
-    def __str__(self) -> str:
-        return "" if math.isnan(self.p) else p_text(self.p)
-
-    def fields(self) -> list[Field]:
-        """Return the p-value."""
-        return [Field(self.p)]

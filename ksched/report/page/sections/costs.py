@@ -5,7 +5,7 @@ from __future__ import annotations
 import pandas as pd
 
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.analysis.risks import Harm
+from ksched.report.analysis.risks import Harm, risk_metrics
 from ksched.report.answer.building import harms_of
 from ksched.report.answer.service_sentences import harm_text
 from ksched.report.charts.intensity import power_over_time
@@ -13,6 +13,7 @@ from ksched.report.data.occupancy import has_served_usage
 from ksched.report.data.power import energy_options
 from ksched.report.metrics.energy import ENERGY
 from ksched.report.page.tables import Cell, Matrix, Section, metric_table
+from ksched.report.page.values import Amount, Phrase, Value
 
 _MAX_HARMS = 10
 
@@ -52,4 +53,8 @@ def harms_section(comparison: Comparison, workload: str) -> Section | None:
 
 
 def _harm_cell(harm: Harm) -> Cell:
-    return Cell(harm_text(harm._replace(service="")).strip(), "above its limit" if harm.exceeds_limit else "")
+    metric = risk_metrics()[harm.metric]
+    text = harm_text(harm._replace(service="")).strip()
+    value = Amount(harm.value, metric.unit, lambda _: text)
+    parts: dict[str, Value] = {"": value, "baseline": Amount(harm.baseline, metric.unit, str), "metric": metric.title}
+    return Cell(Phrase("{}", parts), "above its limit" if harm.exceeds_limit else "")

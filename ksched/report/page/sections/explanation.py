@@ -25,6 +25,7 @@ from ksched.report.page.overview import MAX_NAMED
 from ksched.report.page.record_check import record_sentences
 from ksched.report.page.sections.times import is_side_effect
 from ksched.report.page.tables import Cell, Matrix, Section, column_scale
+from ksched.report.page.values import Amount, Phrase, percent
 
 MAX_SPLIT = 12
 """With more policies, only the difference of the one in the finding is split."""
@@ -204,7 +205,8 @@ def bounds_section(comparison: Comparison, workload: str) -> Section | None:
     if not bounds:
         return None
     scales = {column: column_scale(comparison, [column], [workload]) for column in bounds}
-    rows = [("lower bound", [Cell(scales[column].value(bound)) for column, bound in bounds.items()])]
+    units = {column: comparison.metrics[column.metric].unit_of(column.part) for column in bounds}
+    rows = [("lower bound", [Cell(Amount(bounds[column], units[column], scales[column].value)) for column in bounds])]
     records = []
     for policy in comparison.policies:
         cells = []
@@ -213,8 +215,9 @@ def bounds_section(comparison: Comparison, workload: str) -> Section | None:
             closed = gap_closed(comparison, policy, workload, column, bound)
             records.append((policy, f"{column.metric}.{column.part}".rstrip("."), value, bound, closed))
             base = comparison.mean(comparison.baseline, workload, column.metric, column.part)
-            share = f"closes {closed:.0%}" if closed > 0 and not rounds_away(base, bound) else ""
-            cells.append(Cell(scales[column].value(value), "" if policy == comparison.baseline else share))
+            is_closer = policy != comparison.baseline and closed > 0 and not rounds_away(base, bound)
+            share = Phrase("closes {}", {"closes": percent(closed)}) if is_closer else ""
+            cells.append(Cell(Amount(value, units[column], scales[column].value), share))
         rows.append((policy, cells))
     declared = {column: comparison.metrics[column.metric].bound for column in bounds}
     note = "; ".join(f"{column_name(comparison, column)}: {one.meaning}" for column, one in declared.items() if one)

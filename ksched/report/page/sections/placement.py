@@ -11,6 +11,7 @@ from ksched.report.data.results import RunTables
 from ksched.report.metrics.placement import node_hours_in_use, nodes_in_use_mean
 from ksched.report.page.numbers import Scale
 from ksched.report.page.tables import Cell, Matrix, Section
+from ksched.report.page.values import Amount, Phrase, percent
 
 _MAX_POLICIES = 12
 _HOURS = Scale(1.0, 1, "")
@@ -37,19 +38,13 @@ def sparse_nodes_section(comparison: Comparison, workload: str) -> Section | Non
     sparse = data[data["by"] == "size"].groupby("policy", sort=False)["hours"].sum()
     in_use = {policy: comparison.mean(policy, workload, node_hours_in_use.name) for policy in sparse.index}
 
-    rows = [("in use", [Cell(_HOURS.plain(value)) for value in in_use.values()])]
-    shares = [f"{sparse[policy] / in_use[policy]:.0%} of the node time" for policy in in_use]
-    rows.append(
-        ("nearly empty", [Cell(_HOURS.plain(value), share) for value, share in zip(sparse, shares, strict=True)])
-    )
+    shares = [Phrase("{} of the node time", {"share": percent(sparse[policy] / in_use[policy])}) for policy in in_use]
+    rows = [("in use", list(map(_hours_cell, in_use.values())))]
+    rows.append(("nearly empty", list(map(_hours_cell, sparse, shares))))
     for (by, group), values in zip(hours.index.tolist(), hours[list(in_use)].to_numpy().tolist(), strict=True):
         if any(values):
-            rows.append(
-                (
-                    f"\N{EN SPACE}pods {'of' if by == 'size' else 'that run'} {group}",
-                    [Cell(_HOURS.plain(value)) for value in values],
-                )
-            )
+            title = f"\N{EN SPACE}pods {'of' if by == 'size' else 'that run'} {group}"
+            rows.append((title, list(map(_hours_cell, values))))
     note = (
         f"A node is nearly empty below {NEARLY_EMPTY:.0%} of each resource, and its pods share its time equally. "
         "The rows by size, and those by run time, each sum to the nearly empty nodes."
@@ -57,6 +52,10 @@ def sparse_nodes_section(comparison: Comparison, workload: str) -> Section | Non
     table = Matrix("", list(in_use), rows, "node-hours", note)
     sentences = _sentences(comparison, in_use, data)
     return Section("Where the difference comes from", sentences, [table], data={"sparse_nodes": data}, is_open=True)
+
+
+def _hours_cell(hours: float, detail: Phrase | str = "") -> Cell:
+    return Cell(Amount(hours, "h", _HOURS.plain), detail)
 
 
 def _sentences(comparison: Comparison, in_use: dict[str, float], data: pd.DataFrame) -> list[str]:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from ksched.common.accounting.names import TIE_BREAK
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.analysis.plugin_effects import HEADINGS, effect_shares, share_texts, telling
+from ksched.report.analysis.plugin_effects import HEADINGS, effect_shares, share_text, telling
 from ksched.report.page.tables import Cell, Matrix, Section
+from ksched.report.page.values import Amount
 
 _MAX_POLICIES = 12
 
@@ -22,9 +23,10 @@ def plugins_section(comparison: Comparison, workload: str) -> Section | None:
     for policy in list(runs)[:_MAX_POLICIES]:
         rows = []
         for row in telling(shares[shares["policy"] == policy], own).to_dict("records"):
-            texts = [f"{row['decisions']:,}", *share_texts(row, headings)]
+            amounts = [Amount(row["decisions"], "", "{:,}".format)]
+            amounts += [Amount(100 * row[effect], "%", share_text) for effect in headings]
             head = row["plugin"] if row["point"] == TIE_BREAK else f"{row['plugin']}, {row['point']}"
-            rows.append((head, [Cell(text) for text in texts]))
+            rows.append((head, list(map(Cell, amounts))))
         if rows:
             tables.append(Matrix("", ["decisions", *headings.values()], rows, policy))
     meaning = (

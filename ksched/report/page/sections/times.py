@@ -24,6 +24,7 @@ from ksched.report.data.results import Run, RunTables
 from ksched.report.metrics.outcomes import job_seconds, job_wait_seconds, pending_seconds
 from ksched.report.page.numbers import Scale, capitalised, shared_scale
 from ksched.report.page.tables import Cell, Matrix, Section, column_scale
+from ksched.report.page.values import Amount, Phrase
 from ksched.report.views.series import points
 
 _MIN_SIDE_EFFECT = 0.01
@@ -219,9 +220,10 @@ def recorded_section(comparison: Comparison, workload: str) -> Section | None:
     times = []
     counts = []
     for row in rows:
-        jobs = Cell(f"{row['jobs']:,.0f}", f"of {row['recorded_jobs']:,.0f}")
-        times.append((row["policy"], [jobs, *(_recorded_cell(row, key, time_scale) for key in _RECORDED_TITLES)]))
-        counts.append((row["policy"], [_recorded_cell(row, key, count_scale) for key in _RECORDED_COUNTS]))
+        common, recorded = (Amount(row[key], "", "{:,.0f}".format) for key in ("jobs", "recorded_jobs"))
+        jobs = Cell(common, Phrase("of {}", {"recorded": recorded}))
+        times.append((row["policy"], [jobs, *(_recorded_cell(row, key, "s", time_scale) for key in _RECORDED_TITLES)]))
+        counts.append((row["policy"], [_recorded_cell(row, key, "", count_scale) for key in _RECORDED_COUNTS]))
     tables = [
         Matrix("", ["jobs", *_RECORDED_TITLES.values()], times, "policy", _RECORDED_NOTE),
         Matrix("", list(_RECORDED_COUNTS.values()), counts, "policy"),
@@ -229,6 +231,7 @@ def recorded_section(comparison: Comparison, workload: str) -> Section | None:
     return Section("Simulated and recorded schedule", tables=tables, data={"recorded": means})
 
 
-def _recorded_cell(row: dict[str, Any], key: str, shown: Scale) -> Cell:
-    recorded = row.get(f"recorded_{key}", np.nan)
-    return Cell(shown.value(row[key]), "" if np.isnan(recorded) else f"recorded: {shown.value(recorded)}")
+def _recorded_cell(row: dict[str, Any], key: str, unit: str, shown: Scale) -> Cell:
+    recorded = Amount(row.get(f"recorded_{key}", np.nan), unit, shown.value)
+    detail = "" if np.isnan(recorded.number) else Phrase("recorded: {}", {"recorded": recorded})
+    return Cell(Amount(row[key], unit, shown.value), detail)
