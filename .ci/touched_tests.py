@@ -37,6 +37,7 @@ ALSO_TESTED_IN = {
     ],
     "ksched/traces/schema.py": ["tests/unit/common/test_stored_notes.py"],
     "ksched/report/export/latex.py": ["tests/e2e/report/test_first_page.py"],
+    "ksched/report/export/spreadsheet.py": ["tests/e2e/report/test_spreadsheets.py"],
     "ksched/features/traffic/report.py": ["tests/e2e/report/test_first_page.py"],
     "ksched/testing/contract": ["tests/plugins/test_contract.py"],
     "ksched/tables/known_names.py": ["tests/e2e/plugins/test_missing_input.py", *TRUE_SENTENCES],

@@ -27,6 +27,7 @@ PACKAGES = {
     "prometheus": "Debian's prometheus",
     "promtool": "Debian's prometheus",
     "chromium": "Debian's chromium",
+    "ssconvert": "Debian's gnumeric",
     "pdflatex": "Debian's texlive-latex-recommended",
 }
 DEFERRED = set((Path(__file__).parent / "ci/deferred.txt").read_text(encoding="utf-8").splitlines())

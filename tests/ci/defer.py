@@ -27,8 +27,9 @@ ALWAYS_IN_CI = (
     "tests/e2e/run/test_own_files.py",
     "tests/e2e/report/test_moved_results.py",
     "tests/e2e/scheduler/test_credentials.py",
-    # These check files whose lines are not recorded: the page's scripts and styles, the manual and CI itself.
+    # These check files whose lines are not recorded: the page's scripts, styles and CSV, the manual and CI itself.
     "tests/e2e/report/test_browser.py",
+    "tests/e2e/report/test_spreadsheets.py",
     "tests/docs/",
     "tests/ci/",
 )

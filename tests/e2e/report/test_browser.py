@@ -20,7 +20,6 @@ from ksched.report.analysis.comparison import compare_for_report
 from ksched.report.charts.by_policy import over_workloads
 from ksched.report.charts.names import with_safe_names
 from ksched.report.export.latex import escape
-from ksched.report.export.load_curves import original
 from tests.unit.report.invented import invented
 
 playwright = pytest.importorskip("playwright.sync_api", reason="needs Playwright from the extra dev, and Chromium")
@@ -365,16 +364,17 @@ def test_the_links_of_each_table_hold_that_table(page, reports, name):
     assert len(set(links)) == 2 * len(tables)
     assert any(tables[0]["hints"]) == (name in ("quickstart", "plugin")), "the grid has too few draws for a test"
     for table in tables:
-        as_csv, as_latex = ((reports[name] / link).read_text("utf-8") for link in table["links"])
+        as_csv, as_latex = ((reports[name] / link).read_text("utf-8-sig") for link in table["links"])
         _, *rows = csv.reader(io.StringIO(as_csv))
         latex = without_layout(as_latex)
         for shown, hints, row in zip(table["rows"], table["hints"], rows, strict=True):
-            stored = squeezed("|".join(map(original, row)))
+            title, *stored = (field.removeprefix("'") for field in row)
+            assert squeezed(shown[0]) == squeezed(title), table["links"]
             for text in set(shown) - {"as above"}:
-                assert squeezed(text) in stored, table["links"]
                 assert without_layout(escape(text)) in latex.replace(r"\textasciigrave", ""), table["links"]
-            for result in re.findall(r"(?:CI| p): ([^;]+)", "; ".join(hints)):
-                assert result in map(original, row), table["links"]
+            numbers = [float(field) for field in stored if re.fullmatch(r"-?[\d.]+(e-?\d+)?", field)]
+            for p in re.findall(r" p: ([\d.]+)", "; ".join(hints)):
+                assert p in [f"{number:.3f}" for number in numbers], table["links"]
     link = page.locator(f'a[href="{links[1]}"]')
     assert saved(page, link)[1] == (reports[name] / links[1]).read_bytes()
 

@@ -229,6 +229,14 @@ def test_the_paper_gets_one_table_with_a_neutral_caption_and_intervals(study):
     assert len(printed) and np.sort(np.float64(printed), axis=0) == rounded
 
 
+def test_each_table_of_a_report_has_a_label_of_its_own(study):
+    files = PageFiles(study)
+    html.render(study, {}, sections=all_sections(study), files=files)
+    tables = [main_table(study), *(text.decode() for path, text in files.contents.items() if path.endswith(".tex"))]
+    labels = [re.findall(r"\\label\{(tab:[\w.:/-]+)\}", table) for table in tables]
+    assert len({label for (label,) in labels}) == len(tables) > 2
+
+
 @pytest.mark.needs("pdflatex")
 @pytest.mark.release(sampled_by="test_the_paper_gets_one_table_with_a_neutral_caption_and_intervals")
 @pytest.mark.parametrize("layout", ["10pt", "11pt", "12pt", "twocolumn"])

@@ -141,7 +141,7 @@ def invented(
     comparison = InventedComparison(
         results=SimpleNamespace(
             experiment={}, plan={"focus": focus}, axes={}, finished=[run], failed=(), planned=1, stopped="",
-            question=question,
+            question=question, name="study",
         ),
         compared=("policy",), baseline=policies[0], policies=policies, workloads=tuple(by_workload),
         seeds=tuple(per_run["seed"].unique()), metrics=known,

@@ -117,6 +117,6 @@ def test_gantt_bars_are_the_pods(windows: Comparison, monkeypatch: pytest.Monkey
 
 def test_the_latex_table_is_escaped(windows: Comparison) -> None:
     text = main_table(windows)
-    assert text.isascii() and r"& {my\_policy} &" in text and "{1.33 s}" in text
+    assert text.isascii() and r"& {my\_policy} \\" in text and "{1.33 s}" in text
     assert text.count("%") - text.count(r"\%") == sum(line.startswith("% ") for line in text.splitlines())
     assert text.count("{") == text.count("}")

@@ -19,7 +19,7 @@ from ksched.report.answer import validity
 from ksched.report.answer.columns import answer_column
 from ksched.report.answer.leaders import ranks
 from ksched.report.answer.sentences import clause, names
-from ksched.report.page.numbers import Change, change, range_text, scale
+from ksched.report.page.numbers import Change, change_text, range_text, scale, shown_change
 from ksched.report.page.tables import metric_cell
 from ksched.report.views.series import unscheduled_table
 from tests.unit.messages import Mentions
@@ -51,20 +51,20 @@ SPAN = ("makespan", "Makespan", "s")
 CPU = ("imbalance_mean", "Imbalance, mean: CPU", "%")
 REASON = ("unscheduled_by_reason", "Unscheduled: Insufficient cpu", "pods")
 CHANGES = [
-    ("1.3% fewer", "−1.3% [−1.9, −0.7]", fact(*PODS, 987, 1000, -19, -7, "worse")),
+    ("1.3% fewer", "−1.3%", fact(*PODS, 987, 1000, -19, -7, "worse")),
     ("2.0% more", "+2.0%", fact(*PODS, 1020, 1000, NAN, NAN, "untested", n=1)),
-    ("3.0 pp lower CPU", "−3.0 pp [−4.0, −2.0]", fact(*CPU, 7, 10, -4, -2, "better", part="cpu")),
-    ("1.0% higher", "+1.00% [−0.01, +2.00]", fact(*SPAN, 101, 100, -0.01, 2, "undecided")),
-    ("5 more", "+5 [+2, +8]", fact(*REASON, 5, 0, 2, 8, "worse", part="Insufficient cpu")),
-    ("80% lower", "−80.0% [−90.0, −50.0]", fact(*WAIT, 2, 10, -9, -5, "better")),
-    ("99.97% lower", "−100.0% [−100.0, −50.0]", fact(*WAIT, 0.003, 10, -9.999, -5, "better")),
-    ("12.0 s higher", "+12.0 s [+1.0, +23.0]", fact(*WAIT, 12, 0, 1, 23, "worse")),
-    ("80% lower", "−8.0 s [−11.0, −5.0]", fact(*WAIT, 2, 10, -11, -5, "better", is_relative=False)),
-    ("80% lower", "−30.0% [−90.0, +10.0]", fact(*WAIT, 2, 10, -9, 1, "undecided", typical=-30)),
-    ("80% lower", "0.0% [−90.0, +10.0]", fact(*WAIT, 2, 10, -9, 1, "undecided", typical=0)),
+    ("3.0 pp lower CPU", "−3.0 pp", fact(*CPU, 7, 10, -4, -2, "better", part="cpu")),
+    ("1.0% higher", "+1.0%", fact(*SPAN, 101, 100, -0.01, 2, "undecided")),
+    ("5 more", "+5", fact(*REASON, 5, 0, 2, 8, "worse", part="Insufficient cpu")),
+    ("80% lower", "−80.0%", fact(*WAIT, 2, 10, -9, -5, "better")),
+    ("99.97% lower", "−100.0%", fact(*WAIT, 0.003, 10, -9.999, -5, "better")),
+    ("12.0 s higher", "+12.0 s", fact(*WAIT, 12, 0, 1, 23, "worse")),
+    ("80% lower", "−8.0 s", fact(*WAIT, 2, 10, -11, -5, "better", is_relative=False)),
+    ("80% lower", "−30.0%", fact(*WAIT, 2, 10, -9, 1, "undecided", typical=-30)),
+    ("80% lower", "0.0%", fact(*WAIT, 2, 10, -9, 1, "undecided", typical=0)),
     ("80% lower", "−80.0%", fact(*WAIT, 2, 10, NAN, NAN, "undecided", typical=-95)),
-    ("1.1% higher", "+1.07% [+0.00003, +5.91]", fact(*SPAN, 101.06545, 100, 0.00003, 5.90866, "worse")),
-    ("under 0.01%", "+0.003% [+0.001, +0.005]", fact(*SPAN, 100.003, 100, 0.001, 0.005, "worse")),
+    ("1.1% higher", "+1.1%", fact(*SPAN, 101.06545, 100, 0.00003, 5.90866, "worse")),
+    ("under 0.01%", "+0.003%", fact(*SPAN, 100.003, 100, 0.001, 0.005, "worse")),
     ("the same", "0.0%", fact(*SPAN, 100 + 1e-8, 100, NAN, NAN, "untested", n=1)),
 ]
 
@@ -73,7 +73,8 @@ CHANGES = [
 def test_a_difference_as_a_clause_and_in_a_cell(size: str, cell: str, row: dict) -> None:
     metric = all_metrics()[row["metric"]]
     difference = of_replicates(("a", "b"), "", metric, row["part"], {"1": (row["value"], row["baseline"])})
-    assert clause(difference).startswith(size) and change(row) == cell
+    assert clause(difference).startswith(size)
+    assert change_text(shown_change(row), scale(row["unit"], row["value"], row["baseline"])) == cell
 
 
 @pytest.mark.slow

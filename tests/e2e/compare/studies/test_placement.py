@@ -118,7 +118,7 @@ def test_the_latex_table_tells_the_whole_replay_from_a_typical_period(periods):
     comparison = periods.comparison
     row = comparison.row("ssd", comparison.workloads[0], "nodes_in_use_mean")
     lines = main_table(comparison).partition(r"\midrule")[2].splitlines()
-    assert f"{100 - 100 * row['value'] / row['baseline']:.1f}" in lines[1]
+    assert f"{100 - 100 * row['value'] / row['baseline']:.1f}" in lines[2]  # below the values
     table = main_table(comparison)
     assert "typical change in one separate period" in table and "Values are those of the whole replay" in table
 

@@ -117,7 +117,8 @@ def test_summary_matches_stored_metrics(seed, cli, monkeypatch):
     page = Path("out/report/index.html").read_text(encoding="utf-8")
     page_rows = dict(re.findall("<tr><th>(.*?)</th>(.*)", page[page.index("<tbody>") : page.index("</tbody>")]))
     latex = Path("out/report/tables/main.tex").read_text(encoding="utf-8")
-    latex_rows = dict(re.findall(r"^\{(.*?)\} &(.*)", latex.partition(r"\midrule")[2], re.MULTILINE))
+    body = latex.partition(r"\midrule")[2].replace("\n{~~~", "{")  # a row continues in its indented lines
+    latex_rows = dict(re.findall(r"^\{(.*?)\} &(.*)", body, re.MULTILINE))
     assert list(page_rows) == list(latex_rows) == list(printed)
     for title, cells in printed.items():
         for cell in cells:
