@@ -23,6 +23,7 @@ QUIET = {"jobs": 1, "progress": False}
 ODD = ["1/2", "007", "1e5", "MAR1", "TRUE", "=x", "-x", "3%", "Zürich"]
 NUMBER = "40"
 TEXT = "60"
+FORMATTED = re.compile(r"[−+]?\d")
 PLUGIN = """
 class Packs:
     name = "Packs"
@@ -132,8 +133,9 @@ def test_every_column_has_either_the_numbers_or_the_texts_of_the_file(study, rep
                 assert filled == pytest.approx([float(text) for text in texts if text], rel=1e-15), (path, heading)
             else:
                 assert filled == [text.removeprefix("'") for text in texts if text], (path, heading)
-            if not path.name.startswith(("how-", "what-ksched-chose")):  # these quote the user's input
-                assert not any(re.search(r"\d( s| min| h| pp|%|\*)$", str(cell)) for cell in filled), path
+            # Only names and the user's own input may begin like a number.
+            if heading != written[0][0] and not path.name.startswith(("how-", "what-ksched-chose")):
+                assert not any(FORMATTED.match(cell) for cell in filled if isinstance(cell, str)), path
 
 
 @pytest.mark.parametrize("study", [plain, sweep, odd_names])
