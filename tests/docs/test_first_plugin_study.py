@@ -1,6 +1,7 @@
 """The first plugin's study shows what the default profile reaches with a soft taint."""
 
 import io
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -17,6 +18,12 @@ TAINT = "disk=ssd:PreferNoSchedule"
 def preferences_met(jobs, nodes):
     result = ksched.evaluate({"default": {}}, jobs, nodes=nodes, seed=0, jobs=1, progress=False)
     return result.summary("preferences_met").iloc[0, 0]
+
+
+def test_the_readme_and_the_first_study_have_one_plugin():
+    pages = (STUDY.parents[1] / name for name in ("README.md", "docs/first-study.md"))
+    readme, study = (re.search(r"# file: ssd.py\n.*?```", page.read_text("utf-8"), re.DOTALL)[0] for page in pages)
+    assert readme == study
 
 
 @pytest.mark.slow

@@ -25,7 +25,7 @@ def commands_on(trace):
     return list(dict.fromkeys(command for command, _ in SHOWN if trace in command.split()))
 
 
-@pytest.mark.parametrize("name", ["ssd_first.py", "free.py"])
+@pytest.mark.parametrize("name", ["ssd.py", "free.py"])
 def test_the_first_scores_are_short(name):
     assert len(FILES[name].splitlines()) <= 15
 

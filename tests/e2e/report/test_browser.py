@@ -71,10 +71,10 @@ def reports(tmp_path_factory):
         "compare", quickstart, *smaller, "--set=focus=[best-fit]", "-o", folder / "quickstart", "-j1", "--no-figures"
     )
 
-    plugin = re.search(r"# file: ssd_first.py\n(.*?)```", (ROOT / "README.md").read_text("utf-8"), re.DOTALL)[1]
-    (folder / "ssd_first.py").write_text(plugin)
+    plugin = re.search(r"# file: ssd.py\n(.*?)```", (ROOT / "README.md").read_text("utf-8"), re.DOTALL)[1]
+    (folder / "ssd.py").write_text(plugin)
     tables = ROOT / "experiments/first-plugin"
-    options = ["--nodes", tables / "nodes.csv", "--policy", folder / "ssd_first.py", "--metric", "preferences_met"]
+    options = ["--nodes", tables / "nodes.csv", "--policy", folder / "ssd.py", "--metric", "preferences_met"]
     ksched("compare", tables / "jobs.csv", *options, "-o", folder / "plugin", "-j1", "--figures")
 
     (folder / "grid.yaml").write_text(GRID)
@@ -178,9 +178,9 @@ def test_the_contents_open_the_first_divergence_whose_pod_the_gantt_chart_finds(
     page.get_by_role("link", name="First divergence").press("Enter")
     sentence = page.locator("#section-first-divergence > p").first
     playwright.expect(sentence).to_be_in_viewport(timeout=60_000)
-    pod, node = re.search(r"pod (\S+) goes to (\S+) under ssd_first", sentence.inner_text()).groups()
+    pod, node = re.search(r"pod (\S+) goes to (\S+) under ssd", sentence.inner_text()).groups()
     totals = page.locator("#section-first-divergence table").first.locator("tbody td:last-child").all_inner_texts()
-    assert int(totals[0].split()[0]) > int(totals[1].split()[0]), "the plugin prefers its node to the baseline's"
+    assert float(totals[0].split()[0]) > float(totals[1].split()[0]), "the plugin prefers its node to the baseline's"
 
     page.get_by_role("link", name="Gantt chart").press("Enter")
     search = page.locator(".gantt input")
@@ -189,15 +189,15 @@ def test_the_contents_open_the_first_divergence_whose_pod_the_gantt_chart_finds(
     search.fill(pod)
     search.press("Enter")
     assert (
-        output.inner_text() == f"{pod} of j000 on {node} under ssd_first: waited 0.00 s, bound at 0.00 s for 8.25 min"
+        output.inner_text() == f"{pod} of j000 on {node} under ssd: waited 0.00 s, bound at 0.00 s for 8.25 min"
     )
     search.fill("J01")  # j010 to j019
-    assert "10 under default, 10 under ssd_first" in output.inner_text()
+    assert "10 under default, 10 under ssd" in output.inner_text()
     visited = []
     for _ in range(21):
         search.press("Enter")
         visited.append(re.match(r"\S+ of (\S+) on \S+ under (\S+):", output.inner_text()).groups())
-    assert set(visited) == {(f"j01{digit}", policy) for digit in range(10) for policy in ("default", "ssd_first")}
+    assert set(visited) == {(f"j01{digit}", policy) for digit in range(10) for policy in ("default", "ssd")}
     assert visited[20] == visited[0]
     search.fill("nothing")
     assert output.inner_text().startswith("No pod")
@@ -437,7 +437,7 @@ IS_IN_VIEW = """(cell) => {
 
 
 @pytest.mark.parametrize("width", [320, 375])
-@pytest.mark.parametrize(("name", "policy"), [("quickstart", "best-fit"), ("plugin", "ssd_first")])
+@pytest.mark.parametrize(("name", "policy"), [("quickstart", "best-fit"), ("plugin", "ssd")])
 def test_a_narrow_table_shows_its_row_names_and_the_policy_under_study(page, reports, name, policy, width):
     page.set_viewport_size({"width": width, "height": 1600})
     visit(page, reports[name])
@@ -472,7 +472,7 @@ def test_the_numbers_of_a_heat_map_do_not_overlap_in_a_narrow_window(page, repor
 
 
 @pytest.mark.parametrize(
-    ("name", "policy", "unit"), [("quickstart", "best-fit", "%"), ("plugin", "ssd_first", "\N{NO-BREAK SPACE}pp")]
+    ("name", "policy", "unit"), [("quickstart", "best-fit", "%"), ("plugin", "ssd", "\N{NO-BREAK SPACE}pp")]
 )
 def test_the_marker_of_a_change_shows_the_cell_of_the_table(page, reports, name, policy, unit):
     visit(page, reports[name])
