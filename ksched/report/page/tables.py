@@ -208,7 +208,7 @@ def metric_cell(
         value = Phrase("{} vs {}" + OTHER_PODS, {"": own, "baseline": other, "common jobs only": "yes"})
 
     change: Value = delta(difference.readable_change, unit, shown)
-    if difference.verdict == "equal":
+    if difference.shown_verdict == "equal":
         return Cell(value, tone="equal", change=Phrase("equal", {"": change}))
     if difference.is_tie:
         change = Phrase("equal" if difference.is_zero else "tie", {"": change})
