@@ -74,8 +74,8 @@ class ExpectedRunTimes:
             speed = self._of_trace.speed(pod, Machine(node, (), self))
         if not self._models:
             return Pace(speed)
-        [of_models] = self._paces(pod, [node])
-        return Pace(speed * of_models.speed, of_models.added_s)
+        of_models = self._answer(pod, [node])
+        return Pace(speed * of_models.speeds.item(), of_models.added_seconds.item())
 
     def speeds(self, pod: PodView, table: NodeTable) -> FloatArray:
         if self._of_trace is None:
@@ -90,22 +90,24 @@ class ExpectedRunTimes:
         question = pod.uid, id(table), table.logs[NODE].position
         answers = self._answers.get((question, self.version))
         if answers is None:
-            speeds, added = np.array(self._paces(pod, table.nodes), dtype=np.float64).reshape(-1, 2).T
-            answers = self._answers[question, self.version] = _Answers(readonly(speeds), readonly(added))
+            answers = self._answer(pod, table.nodes)
+            self._answers[question, self.version] = answers  # which a model that reads the time has changed
         return answers
 
-    def _paces(self, pod: PodView, nodes: Sequence[Node]) -> list[Pace]:
+    def _answer(self, pod: PodView, nodes: Sequence[Node]) -> _Answers:
         """Ask for a pod's speed and added seconds on some nodes."""
         running = RunningPod(pod.pod)
-        paces = []
+        speeds = []
+        added = []
         with nullcontext() if self._copy is None else self._copy.questions(pod.workload, len(nodes)):
             for node in nodes:
                 machine = Machine(node, [running], self)
                 speed = 1.0
                 for model in self._with_speed:
                     speed *= _speed_alone(model, running, machine)
-                paces.append(Pace(speed, added_seconds(self._own, running, machine)))
-        return paces
+                speeds.append(speed)
+                added.append(added_seconds(self._own, running, machine))
+        return _Answers(readonly(np.array(speeds, dtype=np.float64)), readonly(np.array(added, dtype=np.float64)))
 
 
 def has_node_questions(model: object) -> bool:
