@@ -5,17 +5,18 @@ Upstream: pkg/scheduler/scheduler.go, fair_sharing_iterator.go and flavorassigne
 
 from __future__ import annotations
 
-from bisect import bisect_left, insort
+import math
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import NamedTuple
 
 from ksched_plugins.shares.fair_reclaim import Strategy, fair_targets
-from ksched_plugins.shares.flavors import assign_flavors, has_flavor_choice
+from ksched_plugins.shares.flavors import assign_flavors
+from ksched_plugins.shares.kueue_line import Line, order_of
 from ksched_plugins.shares.kueue_topology import Seat, TopologyAssignments, topology_flavors
 from ksched_plugins.shares.quota import Amounts, ClusterQueue, Flavor, Workload
-from ksched_plugins.shares.reclaim import Target, may_have_victims, restore, short_of, targets
+from ksched_plugins.shares.reclaim import Target, restore, short_of, targets
 
 _MAX_PREEMPTIONS = 3
 """Maximum preemptions per job until demand changes.
@@ -24,62 +25,10 @@ Fair sharing and preemption within a queue can form a cycle in which jobs displa
 """
 
 
-class _Waiting(NamedTuple):
-    """A pending workload, ordered by priority and then by age."""
-
-    order: tuple[int, int, str]
-    shape: Hashable
-    """Priority, requests and usable flavors. If one does not fit, later ones of the same shape do not either."""
-    workload: Workload
-
-
-class _Line:
-    """The workloads that wait in one queue: ``untried`` since quota became free, and ``parked``."""
-
-    def __init__(self, queue: ClusterQueue, node_demand: Callable[[Workload], Hashable]) -> None:
-        self.queue = queue
-        self._node_demand = node_demand
-        self.untried: list[_Waiting] = []
-        self.parked: list[_Waiting] = []
-        self.hopeless: set[object] = set()
-        self.preemptor: Workload | None = None
-        """The workload that waits for evictions. It gets the freed quota first, or its victims could take it back."""
-        self._retry_due = False
-
-    def first(self) -> Workload | None:
-        """Return the next workload to consider."""
-        is_preempting = self.untried and self.untried[0].workload is self.preemptor
-        if self._retry_due and (self.queue.strict or not is_preempting):
-            self.untried = sorted([*self.parked, *self.untried])
-            self.parked.clear()
-            self.hopeless.clear()
-            self._retry_due = False
-        while self.untried and self.hopeless and self.head_shape() in self.hopeless:
-            self.park()
-        if not self.untried or (self.queue.strict and self.parked and self.parked[0] < self.untried[0]):
-            return None
-        return self.untried[0].workload
-
-    def head_shape(self) -> Hashable:
-        """Return all that decides whether the head workload fits."""
-        return (self.untried[0].shape, self._node_demand(self.untried[0].workload))
-
-    def park(self) -> None:
-        """Park the head workload until quota is released."""
-        if self.untried[0].workload is self.preemptor:
-            self.preemptor = None
-        insort(self.parked, self.untried.pop(0))
-
-    def retry(self) -> None:
-        """Requeue the parked workloads behind the preemptor after quota was released."""
-        self.hopeless.clear()
-        self._retry_due = True
-
-
 class _Head(NamedTuple):
     """A queue's head workload, with whether it fits and otherwise its preemption targets."""
 
-    line: _Line
+    line: Line
     workload: Workload
     fits: bool
     targets: Sequence[Target] = ()
@@ -111,7 +60,7 @@ class Admission:
 
     def __init__(self, queues: Iterable[ClusterQueue], strategies: Sequence[Strategy] | None = None) -> None:
         self.topology: TopologyAssignments | None = None
-        self._lines = {queue.name: _Line(queue, self._node_demand) for queue in queues}
+        self._lines = {queue.name: Line(queue, self._node_demand) for queue in queues}
         self._strategies = strategies
         self._admitted = 0
         self._preemptions: Counter[int] = Counter()
@@ -123,7 +72,11 @@ class Admission:
 
     def add(self, queue: ClusterQueue, workload: Workload) -> None:
         """Enqueue a workload."""
-        insort(self._lines[queue.name].untried, _waiting(workload))
+        self._lines[queue.name].add(workload)
+
+    def reshape(self, queue: ClusterQueue, workload: Workload) -> None:
+        """Note that a workload may need other nodes than before."""
+        self._lines[queue.name].reshape(workload)
 
     def admit(self, queue: ClusterQueue, workload: Workload) -> None:
         """Charge a workload to its queue, whether or not it fits."""
@@ -133,11 +86,7 @@ class Admission:
 
     def remove(self, queue: ClusterQueue, workload: Workload) -> None:
         """Dequeue a workload."""
-        line, waiting = self._lines[queue.name], _waiting(workload)
-        for waits in (line.untried, line.parked):
-            place = bisect_left(waits, waiting.order, key=lambda one: one.order)
-            if place < len(waits) and waits[place].workload is workload:
-                del waits[place]
+        self._lines[queue.name].discard(workload)
 
     def charge(self, queue: ClusterQueue, workload: Workload) -> None:
         """Admit a pending workload whether or not it fits, because it runs already."""
@@ -176,7 +125,7 @@ class Admission:
                 continue  # another took the quota or the victims; the next cycle retries
             chosen |= names
             if head.fits:
-                head.line.untried.pop(0)
+                head.line.discard(workload)
                 if self.topology is not None:
                     self.topology.assign(workload, head.seats)
                 self.admit(queue, workload)
@@ -187,8 +136,7 @@ class Admission:
                 reserved.append((queue, _reserved(queue, head), head.seats))
                 self._reserve(*reserved[-1], 1)
             if not (head.targets or head.is_deferred):
-                head.line.hopeless.add(head.line.head_shape())
-                head.line.park()
+                head.line.park_head()
                 goes_on = True
             # A workload awaiting evictions stays at its queue's head, so that no other takes the freed quota.
             elif new := [target for target in head.targets if not target.workload.evicted]:
@@ -206,27 +154,15 @@ class Admission:
         """Skip the cycles in which no head can fit or preempt. They only park the heads, so the free quota stays."""
         if self.topology is not None:
             return
-        available: dict[tuple[ClusterQueue, str], int] = {}
-        has_victims: dict[tuple[ClusterQueue, int], bool] = {}
-
-        def is_hopeless(queue: ClusterQueue, workload: Workload) -> bool:
-            for resource, amount in workload.requests.items():
-                if (queue, resource) not in available:
-                    available[queue, resource] = queue.available(resource)
-                if amount > available[queue, resource]:
-                    break
-            else:
-                return False
-            if (queue, workload.priority) not in has_victims:
-                has_victims[queue, workload.priority] = may_have_victims(queue, workload.priority)
-            return not (has_victims[queue, workload.priority] or has_flavor_choice(workload))
-
-        while heads := [(line, head) for line in self._lines.values() if (head := line.first()) is not None]:
-            if not all(is_hopeless(line.queue, head) for line, head in heads):
+        lines = [line for line in self._lines.values() if line.first() is not None]
+        # Each cycle takes one head of every line, so the lines advance together.
+        cycles = math.inf
+        for line in lines:
+            cycles = min(cycles, line.count_hopeless_heads())
+            if not cycles:
                 return
-            for line, _ in heads:
-                line.hopeless.add(line.head_shape())
-                line.park()
+        for line in lines:
+            line.park_hopeless_heads(cycles)
 
     def _reserve(self, queue: ClusterQueue, quota: Amounts, seats: Sequence[Seat], sign: int) -> None:
         queue.add(quota, sign)
@@ -236,7 +172,7 @@ class Admission:
     def _node_demand(self, workload: Workload) -> Hashable:
         return None if self.topology is None else self.topology.demand(workload)
 
-    def _evaluate(self, line: _Line, workload: Workload) -> _Head:
+    def _evaluate(self, line: Line, workload: Workload) -> _Head:
         """Choose flavors by quota. If those have no nodes for it even by preemption, go on to the next ones."""
         assign_flavors(line.queue, workload, self._targets)
         first = head = self._in_its_flavors(line, workload)
@@ -250,7 +186,7 @@ class Admission:
             head = self._in_its_flavors(line, workload)
         return head
 
-    def _in_its_flavors(self, line: _Line, workload: Workload) -> _Head:
+    def _in_its_flavors(self, line: Line, workload: Workload) -> _Head:
         queue, topology = line.queue, self.topology
         if topology is None or not topology_flavors(workload):
             if queue.fits(workload.requests):
@@ -310,7 +246,7 @@ class Admission:
         left = [head for head in heads if head.workload is not head.line.preemptor]
         yield from preemptors
         if self._strategies is None:
-            yield from sorted(left, key=lambda head: (head.borrows, _order(head.workload)))
+            yield from sorted(left, key=lambda head: (head.borrows, order_of(head.workload)))
             return
         while left:
             head = min(left, key=_by_share)
@@ -334,16 +270,7 @@ def _without(preempted: Sequence[Target]) -> Iterator[None]:
 def _by_share(head: _Head) -> tuple[object, ...]:
     queue, requests = head.line.queue, head.workload.requests
     with queue.having(requests):
-        return (not queue.is_within_nominal(requests), queue.share(), _order(head.workload))
-
-
-def _order(workload: Workload) -> tuple[int, int, str]:
-    return (-workload.priority, workload.created, workload.name)
-
-
-def _waiting(workload: Workload) -> _Waiting:
-    demand = tuple(workload.pod_sets.items()) if has_flavor_choice(workload) else frozenset(workload.requests.items())
-    return _Waiting(_order(workload), (workload.priority, demand), workload)
+        return (not queue.is_within_nominal(requests), queue.share(), order_of(head.workload))
 
 
 def _reserved(queue: ClusterQueue, head: _Head) -> Amounts:

@@ -354,6 +354,7 @@ class Kueue:
     def _touch(self, job: KueueJob) -> None:
         if self._topology is not None:
             self._topology.touch(job)
+            self._admission.reshape(job.queue, job.workload)
 
     def _untrack(self, job: KueueJob, uid: str) -> None:
         row_id = job.pods.pop(uid)
@@ -472,7 +473,7 @@ class Kueue:
         if self._topology is None:
             return []
         for job in self._workloads_in(jobs, rows):
-            self._topology.touch(job)
+            self._touch(job)
         changed: list[int] = []
         while lost := self._topology.update(plan, jobs):
             for job in lost:

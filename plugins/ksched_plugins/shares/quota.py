@@ -179,17 +179,17 @@ class ClusterQueue:
 
     def available(self, resource: str) -> int:
         """Return the amount still available, including borrowing."""
-        return self._reach(resource, self.used(resource), lambda cohort: cohort.free(resource))
+        return self._reach(resource, self.used(resource), Cohort.free)
 
     def most(self, resource: str) -> int:
         """Return the amount available if nothing were in use."""
-        return self._reach(resource, 0, lambda cohort: cohort.lent(resource))
+        return self._reach(resource, 0, Cohort.lent)
 
-    def _reach(self, resource: str, used: int, free: Callable[[Cohort], int]) -> int:
+    def _reach(self, resource: str, used: int, free: Callable[[Cohort, str], int]) -> int:
         quota = self.quota(resource)
         if self.cohort is None:
             return quota.nominal - used
-        shared = free(self.cohort)
+        shared = free(self.cohort, resource)
         if quota.borrowing_limit is not None:
             in_cohort = quota.nominal - quota.kept - max(0, used - quota.kept)
             shared = min(shared, in_cohort + quota.borrowing_limit)
@@ -255,8 +255,11 @@ class Cohort:
 
     def free(self, resource: str) -> int:
         """Return the unused lent quota; negative when overcommitted."""
-        used = sum(max(0, queue.used(resource) - queue.quota(resource).kept) for queue in self.queues)
-        return self.lent(resource) - used
+        free = self.own.get(resource, _NOTHING).nominal
+        for queue in self.queues:
+            quota = queue.quota(resource)
+            free += quota.nominal - max(queue.used(resource), quota.kept)
+        return free
 
 
 def upper_limits(queues: Iterable[ClusterQueue], resource: str) -> Iterator[tuple[str, list[str], int]]:

@@ -159,7 +159,7 @@ def test_one_cycle_admits_and_preempts_as_kueue_does(case, local_queues, monkeyp
     admitted, preempting, cycles = [], {}, []
 
     def run_one_cycle(admission):
-        if cycles or sum(len(line.untried) for line in admission._lines.values()) < len(pending):
+        if cycles or sum(map(len, admission._lines.values())) < len(pending):
             return [], {}
         cycles.append(admission._cycle(admitted, preempting))
         return admitted, preempting
