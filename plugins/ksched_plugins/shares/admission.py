@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import NamedTuple
 
@@ -112,8 +112,12 @@ class Admission:
 
     def _cycle(self, admitted: list[Workload], preempting: dict[str, list[Target]]) -> bool:
         """Evaluate the head of every queue and return whether anything changed."""
-        self._park_hopeless_heads()
-        heads = [self._evaluate(line, one) for line in self._lines.values() if (one := line.first()) is not None]
+        firsts = _heads_of(self._lines.values())
+        if self._park_hopeless_heads(firsts):
+            firsts = _heads_of(firsts)
+        if not firsts:
+            return False
+        heads = [self._evaluate(line, workload) for line, workload in firsts.items()]
         goes_on = False
         chosen: dict[str, Target] = {}
         reserved: list[tuple[ClusterQueue, Amounts, Sequence[Seat]]] = []
@@ -150,19 +154,21 @@ class Admission:
             self._reserve(*reservation, -1)
         return goes_on
 
-    def _park_hopeless_heads(self) -> None:
-        """Skip the cycles in which no head can fit or preempt. They only park the heads, so the free quota stays."""
+    def _park_hopeless_heads(self, lines: Collection[Line]) -> bool:
+        """Skip the cycles in which no head can fit or preempt, and return whether there were any.
+
+        They only park one head of each line, so the free quota stays, and the lines advance together.
+        """
         if self.topology is not None:
-            return
-        lines = [line for line in self._lines.values() if line.first() is not None]
-        # Each cycle takes one head of every line, so the lines advance together.
+            return False
         cycles = math.inf
         for line in lines:
             cycles = min(cycles, line.count_hopeless_heads())
             if not cycles:
-                return
+                return False
         for line in lines:
             line.park_hopeless_heads(cycles)
+        return True
 
     def _reserve(self, queue: ClusterQueue, quota: Amounts, seats: Sequence[Seat], sign: int) -> None:
         queue.add(quota, sign)
@@ -252,6 +258,11 @@ class Admission:
             head = min(left, key=_by_share)
             left.remove(head)
             yield head
+
+
+def _heads_of(lines: Iterable[Line]) -> dict[Line, Workload]:
+    """Return the head workload of each line that has one."""
+    return {line: head for line in lines if (head := line.first()) is not None}
 
 
 def _always() -> bool:

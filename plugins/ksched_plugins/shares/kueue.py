@@ -14,6 +14,7 @@ from ksched.objects import Job
 from ksched.objects.daemons import belongs_to_node
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, WORKLOAD_ANNOTATION
 from ksched.tables import NodeTable, NodeView, PodView
+from ksched.tables.arrays import FloatArray
 from ksched_plugins.shares.admission import Admission
 from ksched_plugins.shares.flavors import on_node, pod_set_of
 from ksched_plugins.shares.handover import Handover
@@ -95,7 +96,7 @@ class Kueue:
     def plan_jobs(self, plan: JobPlan, jobs: JobTable, nodes: NodeView) -> None:
         """Hold each job at the number of its pods that have quota, and suspend those whose quota is reclaimed."""
         self._now_s, self._nodes = plan.now_s, plan.capacity.table
-        granted, reasons = plan.memory("pods with quota"), plan.memory("reason", -1)
+        granted, reasons = plan.memory("pods with quota"), plan.memory("reason")
         if self._awaits_topology:
             self._topology = self._admission.topology = TopologyAssignments.of(plan, self._jobs, self._queues.values())
             self._awaits_topology, self._submissions.uses_topology = False, self._topology is not None
@@ -141,10 +142,16 @@ class Kueue:
             plan.warn(f"{self._submissions.topology_request} has no effect without the plugin TopologyAware")
         elif self._submissions.topology_request and self._topology is None and self._preempts:
             plan.warn("preemption frees quota, but no topology domain: give the ResourceFlavors a topologyName")
-        limited, texts = granted < jobs.max_size, list(self._reasons)
-        for reason in np.unique(reasons[limited]).astype(int).tolist():
-            held = limited & (reasons == reason)
-            plan.hold(held, texts[reason], granted[held].astype(int))
+        self._hold_rows(plan, jobs, granted, reasons)
+
+    def _hold_rows(self, plan: JobPlan, jobs: JobTable, granted: FloatArray, reasons: FloatArray) -> None:
+        """Hold the rows that may have more pods than they were ``granted``. ``reasons`` index the known ones."""
+        limited = (granted < jobs.max_size).nonzero()[0]
+        numbers = reasons[limited].astype(np.intp)
+        texts = list(self._reasons)
+        for number in np.bincount(numbers).nonzero()[0].tolist():
+            held = limited[numbers == number]
+            plan.hold(held, texts[number], granted[held].astype(int))
 
     def pod_gone(self, pod: PodView, now: int) -> None:
         """Let the next plan release the pod's quota."""
@@ -439,6 +446,8 @@ class Kueue:
 
     def _observe_readiness(self, jobs: JobTable, workloads: list[KueueJob]) -> None:
         """Note which workloads are ready. Without an owner that reports it, a pod is ready once it has a node."""
+        if not self._pods_ready.has_timeouts:
+            return
         for job in workloads:
             if not job.has_quota:
                 is_ready = False

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 import numpy as np
 
+from ksched.tables.arrays import AnyArray, Int64Array
 from ksched_plugins.shares.flavors import has_flavor_choice
 from ksched_plugins.shares.quota import ClusterQueue, Workload
 from ksched_plugins.shares.reclaim import may_have_victims
@@ -48,9 +49,8 @@ class _Shapes:
         self._by_shape: dict[Hashable, list[_Member]] = {}
         self._firsts: list[_Member] = []
         self._is_open = np.ones(0, dtype=np.bool_)
-        self._columns: dict[str, int] = {}
-        self._requests = np.zeros((0, 0), dtype=np.int64)
-        """int64[shapes, resources]."""
+        self._requests: dict[str, Int64Array] = {}
+        """A column for each resource."""
         self._closed_without_row: set[Hashable] = set()
 
     def add(self, member: _Member) -> None:
@@ -89,14 +89,20 @@ class _Shapes:
 
     def count_short(self, queue: ClusterQueue) -> float:
         """Count the open shapes ahead of the first that may fit a queue's free quota; infinite if none may."""
-        available = [min(queue.available(resource), _MAX_AMOUNT) for resource in self._columns]
-        may_fit = (self._requests <= available).all(axis=1)[self._is_open]
-        first = int(may_fit.argmax())
-        return first if may_fit[first] else math.inf
+        may_fit = self._is_open
+        for resource, amounts in self._requests.items():
+            may_fit = may_fit & (amounts <= min(queue.available(resource), _MAX_AMOUNT))
+        row = may_fit.argmax()
+        if not may_fit[row]:
+            return math.inf
+        return int(np.count_nonzero(self._is_open[:row]))
 
     def close(self, count: float) -> None:
         """Close the first so many open shapes."""
-        self._is_open &= self._is_open.cumsum() > count
+        if count >= len(self._firsts):
+            self._is_open.fill(False)
+        else:
+            self._is_open[self._is_open.nonzero()[0][: int(count)]] = False
 
     def reopen(self) -> None:
         """Open all shapes."""
@@ -107,24 +113,24 @@ class _Shapes:
         row = bisect_left(self._firsts, first)
         self._firsts.insert(row, first)
         is_open = first.shape not in self._closed_without_row
-        self._is_open = np.concatenate((self._is_open[:row], [is_open], self._is_open[row:]))
+        self._is_open = _inserted(self._is_open, row, is_open)
         # With a choice of flavors, it is unknown which quota it needs.
         requests = {} if has_flavor_choice(first.workload) else first.workload.requests
         for resource in requests:
-            if resource not in self._columns:
-                self._requests = np.insert(self._requests, len(self._columns), _NOT_REQUESTED, axis=1)
-                self._columns[resource] = len(self._columns)
-        amounts = [min(requests.get(resource, _NOT_REQUESTED), _MAX_AMOUNT) for resource in self._columns]
-        added = np.array([amounts], dtype=np.int64)
-        self._requests = np.concatenate((self._requests[:row], added, self._requests[row:]))
+            if resource not in self._requests:
+                self._requests[resource] = np.full(len(self._firsts) - 1, _NOT_REQUESTED, dtype=np.int64)
+        for resource, amounts in self._requests.items():
+            amount = min(requests.get(resource, _NOT_REQUESTED), _MAX_AMOUNT)
+            self._requests[resource] = _inserted(amounts, row, amount)
 
     def _delete_row(self, first: _Member) -> None:
         row = bisect_left(self._firsts, first)
         if not self._is_open[row]:
             self._closed_without_row.add(first.shape)
         del self._firsts[row]
-        self._is_open = np.concatenate((self._is_open[:row], self._is_open[row + 1 :]))
-        self._requests = np.concatenate((self._requests[:row], self._requests[row + 1 :]))
+        self._is_open = _deleted(self._is_open, row)
+        for resource, amounts in self._requests.items():
+            self._requests[resource] = _deleted(amounts, row)
 
 
 class Line:
@@ -262,6 +268,15 @@ def _quota_demand(workload: Workload) -> Hashable:
     if has_flavor_choice(workload):
         return tuple(workload.pod_sets.items())
     return frozenset(workload.requests.items())
+
+
+def _inserted(column: AnyArray, row: int, value: int) -> AnyArray:
+    """Return a column with a further row. ``np.insert`` takes several times as long."""
+    return np.concatenate((column[:row], (value,), column[row:]), dtype=column.dtype)
+
+
+def _deleted(column: AnyArray, row: int) -> AnyArray:
+    return np.concatenate((column[:row], column[row + 1 :]))
 
 
 def _position(orders: list[Order], order: Order) -> int | None:
