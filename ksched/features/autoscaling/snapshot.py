@@ -6,7 +6,7 @@ Those use the filters of the scheduler's profile, as the cluster-autoscaler runs
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import lru_cache, partial
@@ -85,17 +85,18 @@ class Trials:
             return np.ones(self.table.n, dtype=np.bool_)
         return np.asarray(np.logical_and.reduce(NodeView(self.table).room_for(required.resources) >= required.amounts))
 
-    def each_has_resources(self, pods: Iterable[PodView], nodes: BoolArray) -> bool:
-        """Test whether each pod by itself would find its resources on one of some nodes."""
-        amounts: defaultdict[tuple[str, ...], list[Int64Array]] = defaultdict(list)
-        for required in filter(None, map(self._required_by, pods)):
-            amounts[required.resources].append(required.amounts)
-        for resources, by_pod in amounts.items():
-            free = NodeView(self.table).room_for(resources)[:, nodes]
-            fits = np.asarray((free >= np.array(by_pod)).all(axis=1))
-            if not fits.any(axis=1).all():
-                return False
-        return True
+    def find_room(self, pods: Sequence[PodView], *places: NodeView) -> BoolArray:
+        """Mark the pods that would each, by itself, find its resources on one of the nodes of some ``places``."""
+        by_resources: defaultdict[tuple[str, ...], dict[int, Int64Array]] = defaultdict(dict)
+        for position, required in enumerate(map(self._required_by, pods)):
+            if required is not None:
+                by_resources[required.resources][position] = required.amounts
+        has_room = np.ones(len(pods), dtype=np.bool_)
+        for resources, by_position in by_resources.items():
+            room = np.concatenate([nodes.room_for(resources) for nodes in places], axis=1)
+            amounts = np.concatenate(list(by_position.values()), axis=1)
+            has_room[list(by_position)] = fits_in(amounts, room).any(axis=1)
+        return has_room
 
     def consumed_resources(self, pod: PodView) -> tuple[tuple[str, int], ...]:
         """Return the positive amounts that must be free for a pod, and that it then holds."""
@@ -285,6 +286,12 @@ class Trials:
         self._undo.append(partial(self.table.update_node, before))
 
 
+def fits_in(amounts: Int64Array, room: Int64Array) -> BoolArray:
+    """Compare ``amounts`` [resources, pods] with the ``room`` [resources, nodes]: bool[pods, nodes]."""
+    fits: BoolArray = np.logical_and.reduce(room[:, np.newaxis] >= amounts[:, :, np.newaxis])
+    return fits
+
+
 def unplaced(pod: Pod) -> Pod:
     """Return the pod without its node assignment."""
     return pod.replaced(spec=pod.spec.replaced(node_name=None)) if pod.spec.node_name else pod
@@ -398,6 +405,8 @@ class ClusterSnapshot(Trials):
         """Increases whenever that changes."""
         self.pending: dict[str, PodView] = {}
         """Pods without a node, by uid, in order of creation."""
+        self._waiting: set[str] = set()
+        """The uids of those that :meth:`waiting` lists."""
         self._finished: dict[str, Pod] = {}
         """Succeeded and failed pods that still exist, by uid."""
         self.last_pod_event: dict[str, int] = {}
@@ -505,14 +514,7 @@ class ClusterSnapshot(Trials):
 
         Exclude pods that await preemption and those tied to a node that is not ready for them.
         """
-        return [
-            pod
-            for pod in self.pending.values()
-            if is_unschedulable(pod.pod)
-            and not pod.terminating
-            and not pod.pod.status.nominated_node_name
-            and not is_of_node(pod.pod)
-        ]
+        return [pod for uid, pod in self.pending.items() if uid in self._waiting]
 
     # -- following the cluster --------------------------------------------------------------------------------
 
@@ -552,7 +554,7 @@ class ClusterSnapshot(Trials):
         elif pod.spec.node_name:
             self._assigned(pod)
         else:
-            self.pending[pod.metadata.uid or ""] = PodView(pod)
+            self._put_pending(pod.metadata.uid or "", PodView(pod))
 
     def _pod_changed(self, old: Pod, new: Pod) -> None:
         uid = new.metadata.uid or ""
@@ -564,14 +566,25 @@ class ClusterSnapshot(Trials):
             self._assigned(new)
         elif uid in self.pending:
             self.pending[uid].pod = new
-            self.pending[uid] = self._restricted(self.pending[uid])
+            self._put_pending(uid, self._restricted(self.pending[uid]))
             if is_unschedulable(new) and not is_unschedulable(old):
                 self._on_change()
                 self.on_waiting()
 
+    def _put_pending(self, uid: str, pod: PodView) -> None:
+        self.pending[uid] = pod
+        if _waits_for_node(pod):
+            self._waiting.add(uid)
+        else:
+            self._waiting.discard(uid)
+
+    def _pop_pending(self, uid: str) -> PodView | None:
+        self._waiting.discard(uid)
+        return self.pending.pop(uid, None)
+
     def _assigned(self, pod: Pod) -> None:
         uid, node_name = pod.metadata.uid or "", pod.spec.node_name or ""
-        known = self.pending.pop(uid, None)
+        known = self._pop_pending(uid)
         if known is None and self.table.node_of(uid) == node_name:
             before = self.table.pods_by_uid(node_name)[uid].pod
             if not counts_differently(before.pod, pod):
@@ -603,7 +616,7 @@ class ClusterSnapshot(Trials):
 
     def _pod_gone(self, pod: Pod) -> None:
         uid = pod.metadata.uid or ""
-        if self._finished.pop(uid, None) is None and self.pending.pop(uid, None) is None:
+        if self._finished.pop(uid, None) is None and self._pop_pending(uid) is None:
             self._remove_pod(uid)
             self._pod_event(pod)
 
@@ -618,6 +631,13 @@ def is_unschedulable(pod: Pod) -> bool:
     """Test whether the scheduler marked a pod unschedulable."""
     condition = pod.status.scheduled
     return condition is not None and condition.status == "False" and condition.reason == "Unschedulable"
+
+
+def _waits_for_node(pod: PodView) -> bool:
+    """Test whether a pending pod is one for which an autoscaler has to find a node."""
+    if not is_unschedulable(pod.pod) or pod.terminating:
+        return False
+    return not (pod.pod.status.nominated_node_name or is_of_node(pod.pod))
 
 
 def kind_of(pod: PodView) -> Hashable:

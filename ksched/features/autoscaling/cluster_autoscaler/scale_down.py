@@ -29,7 +29,7 @@ from ksched.objects.protection import (
     protections,
 )
 from ksched.runs.scaler_options.cluster_autoscaler import ClusterAutoscalerOptions
-from ksched.tables import PodView
+from ksched.tables import NodeView, PodView
 from ksched.tables.arrays import BoolArray, FloatArray
 
 _SYSTEM = "kube-system"
@@ -251,7 +251,8 @@ class ScaleDown:
             return None
         others = places.copy()
         others[self._snapshot.table.index[name]] = False
-        if not self._snapshot.each_has_resources(pods, others):
+        other_nodes = NodeView(self._snapshot.table, others.nonzero()[0])
+        if not self._snapshot.find_room(pods, other_nodes).all():
             return None
         with self._snapshot.trying() as keep:
             self._snapshot.take_off(*pods)

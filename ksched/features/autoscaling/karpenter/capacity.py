@@ -13,7 +13,7 @@ from itertools import chain
 import numpy as np
 
 from ksched.features.autoscaling.offerings import Offerings
-from ksched.features.autoscaling.snapshot import ClusterSnapshot, Trials
+from ksched.features.autoscaling.snapshot import ClusterSnapshot, Trials, fits_in
 from ksched.objects import CPU, MEMORY
 from ksched.objects.resources import PODS
 from ksched.tables import NodeView, PodView, SpecInfo
@@ -110,7 +110,7 @@ class FreeCapacity:
 
     def _places(self, demand: Demand, free: Int64Array) -> BoolArray:
         """Mark the nodes whose resources, labels and taints suit each kind of pod: bool[kinds, nodes]."""
-        places: BoolArray = np.logical_and.reduce(free[:, np.newaxis] >= demand.amounts[:, :, np.newaxis])
+        places = fits_in(demand.amounts, free)
         for row, pods in enumerate(demand.kinds):
             if excluded := self._snapshot.excluded_nodes(pods[0]):
                 places[row] &= self._except(excluded)

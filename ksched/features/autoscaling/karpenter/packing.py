@@ -5,8 +5,9 @@ Karpenter treats a pod's preferences as requirements, and drops them one by one 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Hashable, Iterable, Mapping
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from functools import lru_cache
+from itertools import compress
 from typing import Any
 
 import numpy as np
@@ -23,7 +24,7 @@ from ksched.objects.core.pod import PodSpec
 from ksched.objects.machinery.selectors import NodeSelector, NodeSelectorTerm
 from ksched.objects.wellknown import HOSTNAME_LABEL
 from ksched.runs.scaler_options.karpenter import KarpenterOptions
-from ksched.tables import PodView, SpecInfo
+from ksched.tables import NodeView, PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, Int64Array
 
 
@@ -65,7 +66,7 @@ class Packing:
 
     def place(
         self,
-        pods: Iterable[PodView],
+        pods: Sequence[PodView],
         nodes: Collection[str],
         nodes_of: Mapping[str, Collection[str]] = {},
         is_misplaced: Callable[[PodView], bool] = lambda pod: False,
@@ -75,8 +76,10 @@ class Packing:
         A pod that finds none is tried again as long as others do: it may belong near one of them.
         ``nodes_of`` replaces ``nodes`` for some pods, by uid. The packing fails as soon as a pod ``is_misplaced``.
         """
-        queue = sorted(pods, key=_size)
-        self._claim_nodes.prepare(queue)
+        self._claim_nodes.prepare(pods)
+        has_room = self._find_room(pods, set(nodes).union(*nodes_of.values()))
+        self.left += compress(pods, ~has_room)
+        queue = sorted(compress(pods, has_room), key=_size)
         while queue:
             left: list[PodView] = []
             without: set[Hashable] = set()
@@ -91,6 +94,16 @@ class Packing:
                 self.left += left
                 return
             queue = left
+
+    def _find_room(self, pods: Sequence[PodView], nodes: Collection[str]) -> BoolArray:
+        """Mark the pods whose resources are free on one of some nodes, or on a machine that may be claimed.
+
+        A packing only uses up room and limits, so the others can get no place. At the limits, most waiting pods are so.
+        """
+        table = self._snapshot.table
+        existing = NodeView(table, [table.index[name] for name in nodes])
+        for_sale = np.logical_or.reduce([self._for_sale(pool) for pool in self._offerings.pools])
+        return self._snapshot.find_room(pods, existing, NodeView(self._offerings.table, for_sale.nonzero()[0]))
 
     def _has_failed(self) -> bool:
         """Test whether the claims can no longer end as one of the replacements."""
@@ -218,13 +231,19 @@ class Packing:
                 claim.possible &= domains == domains[claim.row]
             self._fixed[key] = len(self.claims)
 
+    def _for_sale(self, pool: str) -> BoolArray:
+        """Mark the offerings of which a pool's limits allow another machine."""
+        offerings = self._offerings
+        for_sale: BoolArray = offerings.pools[pool] & offerings.is_offered & (self._headroom > 0)
+        for name, left in self._remaining_limits[pool].items():
+            for_sale &= offerings.counted(name) <= left
+        return for_sale
+
     def _buy(self, pool: str, pod: PodView) -> Claim | None:
         """Claim another machine that fits the pod, if the pool's limits allow it."""
         offerings = self._offerings
         limits = self._remaining_limits[pool]
-        possible = offerings.pools[pool] & offerings.is_offered & offerings.suiting(pod) & (self._headroom > 0)
-        for name, left in limits.items():
-            possible &= offerings.counted(name) <= left
+        possible = self._for_sale(pool) & offerings.suiting(pod)
         if not possible.any():
             return None
         order = offerings.launch_order(pod, self._trial)
