@@ -45,7 +45,7 @@ _NODE_FILTERS = frozenset({"NodeAffinity", "NodeUnschedulable", "TaintToleration
 
 
 @lru_cache(maxsize=4096)
-def _node_rules(info: SpecInfo) -> str:
+def node_rules(info: SpecInfo) -> str:
     """Return a key shared by specs that are equivalent to :data:`_NODE_FILTERS`."""
     spec = info.spec.to_dict()
     node_affinity = (spec.get("affinity") or {}).get("nodeAffinity")
@@ -468,7 +468,7 @@ class ClusterSnapshot(Trials):
 
     def excluded_nodes(self, pod: PodView) -> frozenset[str]:
         """Return the real nodes whose labels or taints keep a pod off. No trial may have changed one."""
-        rules = _node_rules(pod.info)
+        rules = node_rules(pod.info)
         excluded = self._excluded.get(rules)
         if excluded is None:
             rejected = compress(self.table.node_names, ~self.admitting(pod))
@@ -477,7 +477,7 @@ class ClusterSnapshot(Trials):
 
     def admitting(self, pod: PodView) -> BoolArray:
         """Mark the nodes, also tentative ones, whose labels and taints admit a pod. No trial may have changed one."""
-        rules = _node_rules(pod.info)
+        rules = node_rules(pod.info)
         versions = (self.version, self.table.structure)
         known = self._admitting.get(rules)
         if known is None or known[0] != versions:

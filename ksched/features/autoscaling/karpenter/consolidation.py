@@ -13,7 +13,7 @@ import numpy as np
 
 from ksched.cluster.clock import Clock
 from ksched.features.autoscaling.cloud import Cloud
-from ksched.features.autoscaling.karpenter.capacity import Demand, FreeCapacity
+from ksched.features.autoscaling.karpenter.capacity import Demand, FreeCapacity, Removal
 from ksched.features.autoscaling.karpenter.claim_nodes import ClaimNodes, StandIns
 from ksched.features.autoscaling.karpenter.kept_nodes import Kept, KeptNodes
 from ksched.features.autoscaling.karpenter.node_pods import NodePods, NodePodsCache
@@ -172,8 +172,9 @@ class Consolidation:
                 return several
         # Every candidate is tried alone, and the pools take turns.
         turns = zip_longest(*([one for one in used if one.pool == pool] for pool in allowed.pools))
-        for one in filter(None, chain.from_iterable(turns)):
-            outcome = self._without([one], places, free)
+        singles = list(filter(None, chain.from_iterable(turns)))
+        for one, sufficient in zip(singles, free.replacements(self._single_removals(singles)), strict=True):
+            outcome = self._plan([one], places, sufficient)
             if isinstance(outcome, Command):
                 return outcome
             self.kept.note(one.name, outcome)
@@ -243,16 +244,35 @@ class Consolidation:
         free: FreeCapacity,
         proposed: Command | None = None,
     ) -> Command | Kept:
-        """Plan the removal of these nodes, with at most one cheaper machine in their place, or say why they stay.
+        """Count the resources for the joint removal of some nodes, and plan it."""
+        offerings = self._offerings
+        names = tuple(one.name for one in candidates)
+        demand = Demand(self._snapshot, [pod for one in candidates for pod in one.pods])
+        cheaper = cheaper_offerings(offerings, [offerings.rows[one.group] for one in candidates])
+        (sufficient,) = free.replacements([Removal(names, demand, cheaper)])
+        return self._plan(candidates, places, sufficient, proposed)
+
+    def _single_removals(self, candidates: Sequence[DisruptionCandidate]) -> list[Removal]:
+        offerings = self._offerings
+        groups = {one.group for one in candidates}
+        cheaper = {group: cheaper_offerings(offerings, [offerings.rows[group]]) for group in groups}
+        return [Removal((one.name,), one.demand, cheaper[one.group]) for one in candidates]
+
+    def _plan(
+        self,
+        candidates: Sequence[DisruptionCandidate],
+        places: Collection[str],
+        sufficient: BoolArray | None,
+        proposed: Command | None = None,
+    ) -> Command | Kept:
+        """Plan the removal of some nodes, with at most one ``sufficient`` machine in their place, or say why they stay.
 
         The replacement of a ``proposed`` command is kept as long as the pods fit on its type, in whichever zone.
         """
-        offerings = self._offerings
-        replaced = [offerings.rows[one.group] for one in candidates]
-        wanted = cheaper_offerings(offerings, replaced)
-        sufficient = free.replacements({one.name: one.demand for one in candidates}, wanted)
         if sufficient is None:
             return Kept.NO_ROOM
+        offerings = self._offerings
+        replaced = [offerings.rows[one.group] for one in candidates]
         names = tuple(one.name for one in candidates)
         moving = [pod for one in candidates for pod in one.pods]
         replacement = None
@@ -290,8 +310,7 @@ class Consolidation:
     ) -> Packing | Kept:
         """Move the candidates' pods to the ``places`` that are not ``closed``, or to claims."""
         moving = [pod for one in candidates for pod in one.pods]
-        for pod in moving:
-            self._snapshot.take_off(pod)
+        self._snapshot.take_off(*moving)
         leaving = {*self._going, *(one.name for one in candidates)}
         remaining = set(places) - leaving
         trial = self._trial_key(candidates, is_validation=proposed is not None)

@@ -10,7 +10,7 @@ from ksched.features.autoscaling.cloud import Cloud
 from ksched.features.autoscaling.drain import eviction_cost, needs_a_node
 from ksched.features.autoscaling.karpenter.capacity import Demand
 from ksched.features.autoscaling.karpenter.termination import is_held_by_budget, protected_until
-from ksched.features.autoscaling.snapshot import ClusterSnapshot
+from ksched.features.autoscaling.snapshot import ClusterSnapshot, is_of_node
 from ksched.framework.listers import Key, key_of
 from ksched.framework.preempt.budgets import budgets_of
 from ksched.objects import DeviceClass
@@ -59,7 +59,7 @@ class NodePodsCache:
         budgets: frozenset[Key] = frozenset()
         if self._specs:
             budgets = frozenset(key_of(budget) for pod in pods for budget in budgets_of(objects, pod.pod))
-        moving = list(filter(needs_a_node, self._snapshot.workload_on(name)))
+        moving = [pod for pod in pods if needs_a_node(pod) and not is_of_node(pod.pod)]
         known = self._known[name] = NodePods(
             versions=versions,
             budgets=budgets,

@@ -76,6 +76,8 @@ class Packing:
         A pod that finds none is tried again as long as others do: it may belong near one of them.
         ``nodes_of`` replaces ``nodes`` for some pods, by uid. The packing fails as soon as a pod ``is_misplaced``.
         """
+        if not pods:
+            return
         self._claim_nodes.prepare(pods)
         has_room = self._find_room(pods, set(nodes).union(*nodes_of.values()))
         self.left += compress(pods, ~has_room)
