@@ -403,6 +403,8 @@ class ClusterSnapshot(Trials):
         """The cluster without tentative changes, as plugins see it."""
         self.version = 0
         """Increases whenever that changes."""
+        self.node_versions: dict[str, int] = {}
+        """For each node, the ``version`` at which it or one of its pods last changed."""
         self.pending: dict[str, PodView] = {}
         """Pods without a node, by uid, in order of creation."""
         self._waiting: set[str] = set()
@@ -518,28 +520,30 @@ class ClusterSnapshot(Trials):
 
     # -- following the cluster --------------------------------------------------------------------------------
 
-    def _changing(self) -> tuple[NodeTable, NodeTable]:
-        """Return the tables to which a real change applies."""
+    def _changing(self, node_name: str) -> tuple[NodeTable, NodeTable]:
+        """Return the tables to which a real change of a node or of its pods applies."""
         self.version += 1
+        self.node_versions[node_name] = self.version
         return self.table, self.actual
 
     def _node_added(self, node: Node) -> None:
-        for table in self._changing():
+        for table in self._changing(node.name):
             table.add_node(node)
         self._excluded.clear()
         self.last_pod_event[node.name] = self._kernel.now
         self._on_change()
 
     def _node_changed(self, old: Node, new: Node) -> None:
-        for table in self._changing():
+        for table in self._changing(new.name):
             table.update_node(new)
         self._has_daemons.pop(new.name, None)
         self._excluded.clear()
         self._on_change()
 
     def _node_gone(self, node: Node) -> None:
-        for table in self._changing():
+        for table in self._changing(node.name):
             table.remove_node(node.name)
+        del self.node_versions[node.name]
         self._has_daemons.pop(node.name, None)
         del self.last_pod_event[node.name]
         self._on_change()
@@ -588,21 +592,22 @@ class ClusterSnapshot(Trials):
         if known is None and self.table.node_of(uid) == node_name:
             before = self.table.pods_by_uid(node_name)[uid].pod
             if not counts_differently(before.pod, pod):
-                for table in self._changing():
+                for table in self._changing(node_name):
                     table.renew_pod(uid, pod)
                 return
             self._remove_pod(uid)
             known = PodView(pod.replaced(spec=before.info.spec))
         # Its view is of a pod without a node, so that it can be tried elsewhere.
         view = self._restricted(known if known is not None else PodView(unplaced(pod)))
-        for table in self._changing():
+        for table in self._changing(node_name):
             table.add_pod(view, node_name, device_indices(pod) or None)
             table.renew_pod(uid, pod)
         self._pod_event(pod)
 
     def _remove_pod(self, uid: str) -> None:
-        self._has_daemons.pop(self.actual.node_of(uid) or "", None)
-        for table in self._changing():
+        node_name = self.actual.node_of(uid) or ""
+        self._has_daemons.pop(node_name, None)
+        for table in self._changing(node_name):
             if table.node_of(uid) is not None:
                 table.remove_pod(uid)
 

@@ -8,6 +8,7 @@ A node counts only if one of the pods could use it. A pod that could use none is
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
+from functools import cached_property
 from itertools import accumulate, chain, compress, pairwise
 from typing import NamedTuple
 
@@ -39,7 +40,6 @@ class Demand:
     """The resources that some pods need on other nodes.
 
     Attributes:
-        pods: The pods.
         kinds: The pods of each spec.
         by_node_rules: The numbers of the kinds, grouped so that the same labels and taints admit those of a group.
         resources: What they consume, beginning with CPU and memory.
@@ -48,7 +48,6 @@ class Demand:
     """
 
     def __init__(self, snapshot: Trials, pods: Sequence[PodView]) -> None:
-        self.pods = pods
         by_spec: dict[SpecInfo, list[PodView]] = {}
         for pod in pods:
             by_spec.setdefault(pod.info, []).append(pod)
@@ -65,13 +64,19 @@ class Demand:
 
     def shortage_in(self, free: Int64Array) -> dict[str, int]:
         """Return amounts that the pods surely lack on nodes with these ``free`` resources [resources, nodes]."""
-        sizes = self._slot_sizes()
-        missing = _slots_in(self.amounts, sizes) @ self.counts - _slots_in(free, sizes).sum(axis=1)
+        sizes = self._slot_sizes
+        missing = self._slots - _slots_in(free, sizes).sum(axis=1)
         amounts = (missing[:, np.newaxis] * sizes).max(axis=0).tolist()
         return {resource: amount for resource, amount in zip(self.resources, amounts, strict=True) if amount > 0}
 
+    @cached_property
+    def _slots(self) -> Int64Array:
+        """The least number of slots of each size that the pods take."""
+        return _slots_in(self.amounts, self._slot_sizes) @ self.counts
+
+    @cached_property
     def _slot_sizes(self) -> Int64Array:
-        """Return the sizes most likely to show a shortage, int64[sizes, resources]."""
+        """The sizes most likely to show a shortage, int64[sizes, resources]."""
         # Slots of one unit compare the totals of a resource.
         units = np.eye(len(self.resources), dtype=np.int64)
         # With the pod count, full nodes have no slot. Without it, a large pod takes several.

@@ -118,14 +118,13 @@ class Consolidation:
         if snapshot.node(name).metadata.annotations.get(DO_NOT_DISRUPT) == "true":
             self.kept.note(name, Kept.PROTECTED_NODE)
             return None
-        every = snapshot.pods_on(name)
-        known = self._node_pods.examine(name, every)
+        known = self._node_pods.examine(name)
+        pods = known.moving
         if has_deadline:
-            every = [pod for pod in every if may_be_evicted(pod.pod, self._clock, snapshot.objects)]
+            pods = tuple(pod for pod in pods if may_be_evicted(pod.pod, self._clock, snapshot.objects))
         elif reason := self._kept_by_pods(known):
             self.kept.note(name, reason)
             return None
-        pods = tuple(filter(known.moving.__contains__, every))
         return DisruptionCandidate(name, pool, group, pods, known.cost, known.demand)
 
     def _kept_by_pods(self, known: NodePods) -> Kept | None:

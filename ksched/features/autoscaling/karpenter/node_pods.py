@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 
 from ksched.cluster.clock import Clock
@@ -27,7 +26,7 @@ class NodePods:
     spent: frozenset[Key]
     protected_until: float
     is_held_by_budget: bool
-    moving: frozenset[PodView]
+    moving: tuple[PodView, ...]
     cost: float
     demand: Demand
 
@@ -44,11 +43,12 @@ class NodePodsCache:
         self._specs: dict[Key, object] = {}
         self._spent: frozenset[Key] = frozenset()
 
-    def examine(self, name: str, pods: Sequence[PodView]) -> NodePods:
-        """Return what follows from a node's ``pods``."""
+    def examine(self, name: str) -> NodePods:
+        """Return what follows from a node's pods. No trial may have changed them, but for missing DaemonSet pods."""
         self._follow_budgets()
-        objects = self._snapshot.objects
-        versions = ({pod: pod.version for pod in pods}, objects.version(DeviceClass))
+        snapshot = self._snapshot
+        objects = snapshot.objects
+        versions = (snapshot.node_versions[name], snapshot.daemons.version, objects.version(DeviceClass))
         known = self._known.get(name)
         if known is None:
             # Forgetting the nodes that are gone whenever one is new bounds the memory.
@@ -56,6 +56,7 @@ class NodePodsCache:
         elif known.versions == versions and known.spent == known.budgets & self._spent:
             return known
 
+        pods = snapshot.pods_on(name)
         budgets: frozenset[Key] = frozenset()
         if self._specs:
             budgets = frozenset(key_of(budget) for pod in pods for budget in budgets_of(objects, pod.pod))
@@ -66,9 +67,9 @@ class NodePodsCache:
             spent=budgets & self._spent,
             protected_until=max((protected_until(pod.pod, self._clock) for pod in pods), default=0),
             is_held_by_budget=bool(budgets) and any(is_held_by_budget(pod.pod, objects) for pod in pods),
-            moving=frozenset(moving),
+            moving=tuple(moving),
             cost=sum(map(eviction_cost, pods)),
-            demand=Demand(self._snapshot, moving),
+            demand=Demand(snapshot, moving),
         )
         return known
 

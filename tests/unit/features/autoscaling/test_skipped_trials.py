@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 from ksched.features.autoscaling.karpenter import consolidation
-from ksched.features.autoscaling.karpenter.capacity import Demand, FreeCapacity
+from ksched.features.autoscaling.karpenter.capacity import Demand, FreeCapacity, Removal
 from ksched.features.autoscaling.karpenter.claim_nodes import StandIns
 from ksched.features.autoscaling.karpenter.consolidation import Consolidation
 from ksched.features.autoscaling.karpenter.node_pods import NodePodsCache
@@ -19,7 +19,7 @@ from ksched.objects import DeviceClass, Node, Pod, parse
 from ksched.objects.apis.policy import PodDisruptionBudget
 from ksched.objects.protection import DO_NOT_DISRUPT
 from ksched.sim.kernel import Kernel
-from ksched.tables import PodView
+from ksched.tables import NodeView, PodView
 from ksched.testing import make_node, make_pod, make_table
 from tests.unit.features.autoscaling.random_plays import random_play
 from tests.unit.features.autoscaling.scaled import Scaled
@@ -45,7 +45,8 @@ def may_move(scaled, cpus, **fields):
     pods = [PodView(make_pod(f"p{number}", cpu=cpu, **fields)) for number, cpu in enumerate(cpus)]
     offerings = Offerings(snapshot, scaled.cloud)
     free = FreeCapacity(snapshot, offerings, snapshot.table.node_names)
-    return free.replacements({"leaving": Demand(snapshot, pods)}, offerings.prices < 64) is not None
+    (sufficient,) = free.replacements([Removal(("leaving",), Demand(snapshot, pods), offerings.prices < 64)])
+    return sufficient is not None
 
 
 @pytest.mark.parametrize(
@@ -157,7 +158,8 @@ def test_decisions_equal_those_of_making_every_trial(tmp_path, monkeypatch, seed
     monkeypatch.setattr(ClusterSnapshot, "add_missing_daemons", lambda self: self._has_daemons.clear() or add(self))
     examine = NodePodsCache.examine
     monkeypatch.setattr(NodePodsCache, "examine", lambda self, *args: self._known.clear() or examine(self, *args))
-    monkeypatch.setattr(FreeCapacity, "replacements", lambda self, leaving, offered: offered)
+    monkeypatch.setattr(FreeCapacity, "replacements", lambda self, removals: [one.offered for one in removals])
+    monkeypatch.setattr(Packing, "_find_room", lambda self, pods, nodes: np.ones(len(pods), dtype=bool))
     monkeypatch.setattr(StandIns, "suffice_for", lambda self, pod: False)
     # That a consolidation buys at most one machine is Karpenter's rule, and no shortcut.
     monkeypatch.setattr(Packing, "_has_failed", lambda self: self._replacements is not None and len(self.claims) > 1)
@@ -192,7 +194,7 @@ def test_a_scale_down_finds_the_nodes_that_all_filters_do(tmp_path, monkeypatch,
 
     def checked(self, pod, nodes):
         expected = next((name for name in self.fitting(pod) if nodes[self.table.index[name]]), None)
-        assert expected is None or self.each_has_resources([pod], nodes)
+        assert expected is None or self.find_room([pod], NodeView(self.table, nodes.nonzero()[0])).all()
         has_moved = relocate(self, pod, nodes)
         assert self.table.node_of(pod.uid) == expected
         chosen.append(expected)
