@@ -446,8 +446,6 @@ class Kueue:
 
     def _observe_readiness(self, jobs: JobTable, workloads: list[KueueJob]) -> None:
         """Note which workloads are ready. Without an owner that reports it, a pod is ready once it has a node."""
-        if not self._pods_ready.has_timeouts:
-            return
         for job in workloads:
             if not job.has_quota:
                 is_ready = False

@@ -35,11 +35,6 @@ class PodsReady:
         """The evictions since demand last changed."""
 
     @property
-    def has_timeouts(self) -> bool:
-        """Whether readiness matters at all."""
-        return bool(self._timeout_s or self._recovery_s)
-
-    @property
     def next_due_s(self) -> float:
         """When the next deadline or backoff ends."""
         return min(min(times.values(), default=math.inf) for times in (self._deadlines, self._requeues))
