@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from random import Random
+
 import numpy as np
 import pytest
 
@@ -93,6 +95,64 @@ def test_a_node_counts_only_while_its_labels_suit_the_pods():
     )
     scaled.run(2)
     assert may_move(scaled, [2], node_selector=labels)
+
+
+def test_removals_that_are_tested_together_get_the_results_that_they_get_alone():
+    rng = Random(1)
+    nodes = [make_node(f"n{number}", cpu=rng.randint(1, 3)) for number in range(5)]
+    scaled = cluster_of(*nodes, machines=[2, 4, 8])
+    snapshot = scaled.scaling.scaler._snapshot
+    offerings = Offerings(snapshot, scaled.cloud)
+    free = FreeCapacity(snapshot, offerings, [node.name for node in nodes])
+    rules = [{}] * 8 + [{"node_selector": {"disk": "ssd"}}, {"requests": {"example.com/dongle": 1}}]
+    removals = []
+    for _ in range(80):
+        pods = [
+            make_pod(f"p{number}", cpu=rng.randint(1, 4), **rng.choice(rules)) for number in range(rng.randrange(5))
+        ]
+        demand = Demand(snapshot, list(map(PodView, pods)))
+        removals.append(Removal((rng.choice(nodes).name,), demand, offerings.prices < rng.choice([1, 3, 5, 9])))
+
+    def listed(batch):
+        return [None if machines is None else machines.tolist() for machines in free.replacements(batch)]
+
+    together = listed(removals)
+    assert together == [listed([removal])[0] for removal in removals]
+    assert 10 < together.count(None) < 70
+
+
+@pytest.mark.parametrize(
+    ("most", "limits"), [pytest.param(1, {}, id="group"), pytest.param(9, {"cpu": 4}, id="NodePool")]
+)
+def test_at_its_limits_karpenter_tries_only_the_pods_that_have_room(monkeypatch, most, limits):
+    scaler = {"kind": "karpenter", "pools": {"all": {"limits": limits}}}
+    scaled = Scaled({"m4": group(4, 4, start=1) | {"max": most}}, scaler=scaler)
+    scaled.add("running", cpu=3)
+    scaled.run(1)
+    tried = set()
+    place = Packing._place
+    monkeypatch.setattr(Packing, "_place", lambda self, pod, nodes: tried.add(pod.name) or place(self, pod, nodes))
+    for number in range(10):
+        scaled.add(f"large-{number}", cpu=f"{2000 + number}m")
+    scaled.add("picky", cpu=1, node_selector={"disk": "ssd"})
+    scaled.run(30)
+    assert tried == {"picky"}
+    assert scaled.nodes == ["m4-0"]
+
+
+def test_pods_wait_in_order_of_creation_until_they_are_bound_or_deleted():
+    scaled = cluster_of()
+    snapshot = scaled.scaling.scaler._snapshot
+    scaled.add("first", "second", "third", node_selector={"disk": "ssd"})
+    scaled.add("fitting", cpu=1)
+    scaled.run(2)
+    assert [pod.name for pod in snapshot.waiting()] == ["first", "second", "third"]
+    scaled.delete("second")
+    scaled.run(3)
+    assert [pod.name for pod in snapshot.waiting()] == ["first", "third"]
+    scaled.cluster.client.create(make_node("fast", cpu=4, labels={"disk": "ssd"}))
+    scaled.run(30)
+    assert snapshot.waiting() == []
 
 
 def oversized_node(**fields):
