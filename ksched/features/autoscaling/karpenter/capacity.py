@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
-from itertools import accumulate, chain, compress, pairwise
+from itertools import accumulate, chain, pairwise
 from typing import NamedTuple
 
 import numpy as np
@@ -158,7 +158,7 @@ class FreeCapacity:
         needed = totals[:, bounds[1:]] - totals[:, bounds[:-1]]
         room = np.maximum(NodeView(self._offerings.table).room_for(resources), 0)
         offered = np.array([removal.offered for removal in removals]) & fits_in(needed, room)
-        is_hopeless = needed.any(axis=0) & ~offered.any(axis=1)
+        is_hopeless = np.asarray(needed.any(axis=0) & ~offered.any(axis=1))
         for number, own in enumerate(own_places):
             yield None if is_hopeless[number] else _Outlook(free, own, offered[number])
 
@@ -175,8 +175,8 @@ class FreeCapacity:
     def _sufficient(self, demand: Demand, outlook: _Outlook) -> BoolArray | None:
         """Keep the machines that suit the stranded pods, and make up for the slots that the nodes lack."""
         free, places, offered = outlook
-        for kind in compress(demand.kinds, ~places.any(axis=1)):
-            for pod in kind:
+        for number in np.flatnonzero(~places.any(axis=1)):
+            for pod in demand.kinds[number]:
                 offered = offered & self._offerings.suiting(pod)
             if not offered.any():
                 return None
