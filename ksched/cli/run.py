@@ -285,7 +285,7 @@ def compare(
     with lasting_objects():
         from ksched.cli.compare_input import compared_input
         from ksched.cli.report import report_if_changed
-        from ksched.common.result_directory.layout import SEPARATE_PERIOD, ResultDirectory
+        from ksched.common.result_directory.layout import SEPARATE_PERIOD
         from ksched.experiments.evaluation.run import why_no_verdict
         from ksched.experiments.file import FILE
         from ksched.experiments.study.facts import Purpose
@@ -336,7 +336,7 @@ def compare(
                 sweep = _run(planner, only, output, options | {"find_divergences": False}, target)
             if sweep.result.done or sweep.result.kept:
                 figures = (plan.experiment.figures or None) if figures is None else figures
-                jobs = jobs or divergence_jobs(ResultDirectory(sweep.directory), sweep.plan)
+                jobs = jobs or divergence_jobs(sweep)
                 report_if_changed(sweep, figures=figures, jobs=jobs, verbose=verbose)
     if policy or load or quota or autoscale or metric or price or baseline or calls or study.overrides:
         out.print(f"experiment, to copy and edit: {sweep.directory / FILE}", highlight=False, soft_wrap=True)
@@ -446,7 +446,7 @@ def _run(
     options: dict[str, Any],
     target: PrecisionTarget | None = None,
 ) -> Sweep:
-    """Settle a study, run it with the ``options`` of run_plan, and print how many runs were made."""
+    """Settle a study, run it with the ``options`` of conduct, and print how many runs were made."""
     from ksched.experiments.study.conduct import conduct
     from ksched.experiments.sweep import default_output
 

@@ -133,9 +133,16 @@ class DaskCluster(Executor):
             f"lost the connection to the Dask scheduler at {self._address}", where="--executor", hint=_AGAIN
         )
 
-    def __exit__(self, *_: object) -> None:
-        with contextlib.suppress(OSError, ValueError):
-            self._client.cancel(list(self._futures))
+    def cancel(self, cause: object = None) -> None:
+        """Withdraw the runs that no worker has started."""
+        futures = list(self._futures)
+        self._futures.clear()
+        if futures:
+            with contextlib.suppress(OSError, ValueError):
+                self._client.cancel(futures)
+
+    def __exit__(self, *exception: object) -> None:
+        self.cancel(exception[1])
         self._client.close()
 
 

@@ -7,8 +7,8 @@ import subprocess
 import sys
 import time
 from abc import abstractmethod
-from collections.abc import Mapping
-from contextlib import AbstractContextManager, suppress
+from collections.abc import Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from functools import partial
 from statistics import median
 
@@ -26,14 +26,14 @@ WORKER_START_S = 1.5
 
 
 class Executor(AbstractContextManager["Executor"]):
-    """Executes tasks.
-
-    Leaving its context cancels the runs that have not started. One that has started is either killed, and can be
-    computed again, or finishes and stores its result.
-    """
+    """Executes tasks, for any number of sweeps. Its workers take seconds to start, and last until its context ends."""
 
     def expect(self, runs: int, seconds_each: float) -> None:
-        """Learn how many runs will be submitted, and how long each may take."""
+        """Learn how many runs a sweep will submit, and how long each may take."""
+
+    def without_time_limit(self) -> AbstractContextManager[None]:
+        """Let the runs that are submitted within the context take any time."""
+        return nullcontext()
 
     @abstractmethod
     def room(self) -> list[str]:
@@ -53,8 +53,15 @@ class Executor(AbstractContextManager["Executor"]):
         A task whose process died is an outcome "lost". Raises what a task raised: results that cannot be written.
         """
 
-    def __exit__(self, *_: object) -> None:
-        """Cancel the runs that have not started."""
+    @abstractmethod
+    def cancel(self, cause: object = None) -> None:
+        """Drop the submitted runs, because of the exception ``cause``.
+
+        A run that has started is either killed, and can be computed again, or finishes and stores its result.
+        """
+
+    def __exit__(self, *exception: object) -> None:
+        self.cancel(exception[1])
 
 
 def default_jobs() -> int:
@@ -85,6 +92,10 @@ class ThisProcess(Executor):
         self._group = task.spec.group
         return [task(on_progress)]
 
+    def cancel(self, cause: object = None) -> None:
+        """Forget the waiting task."""
+        self._waiting = None
+
 
 class Processes(Executor):
     """Gives one run at a time to each of ``jobs`` workers. A run fails if it takes longer than ``time_limit_s``."""
@@ -92,12 +103,23 @@ class Processes(Executor):
     def __init__(self, jobs: int, time_limit_s: float | None = None) -> None:
         self._pool = Pool(prepare_for_runs)
         self._busy: dict[Worker, Task] = {}
-        self._jobs, self._time_limit_s = jobs, time_limit_s
+        self.jobs = jobs
+        self._time_limit_s = time_limit_s
+
+    @contextmanager
+    def without_time_limit(self) -> Iterator[None]:
+        """Suspend the time limit."""
+        time_limit_s = self._time_limit_s
+        self._time_limit_s = None
+        try:
+            yield
+        finally:
+            self._time_limit_s = time_limit_s
 
     def room(self) -> list[str]:
         """The idle workers, and those that were not needed so far."""
         idle = self._pool.affinities()
-        return idle + [""] * (self._jobs - len(self._busy) - len(idle))
+        return idle + [""] * (self.jobs - len(self._busy) - len(idle))
 
     def submit(self, task: Task) -> None:
         """Give the task to the idle worker that did one of its group, to any idle one, or to a new one."""
@@ -117,13 +139,19 @@ class Processes(Executor):
             outcomes.append(status if reply.failure else reply.value)
         return outcomes
 
-    def __exit__(self, *exception: object) -> None:
+    def cancel(self, cause: object = None) -> None:
+        """Kill the busy workers."""
         try:
-            if isinstance(error := exception[1], KeyboardInterrupt):
-                self._note_places(error)
+            if isinstance(cause, KeyboardInterrupt):
+                self._note_places(cause)
         finally:
             while self._busy:
                 self._busy.popitem()[0].kill()
+
+    def __exit__(self, *exception: object) -> None:
+        try:
+            self.cancel(exception[1])
+        finally:
             self._pool.__exit__(*exception)
 
     def _note_places(self, interruption: KeyboardInterrupt) -> None:
@@ -137,7 +165,7 @@ class Processes(Executor):
 
 
 class WorkersIfWorthwhile(Executor):
-    """Does the tasks here, until the work that is left would pay for starting ``jobs`` workers."""
+    """Does the tasks here, until the work that is left of a sweep would pay for starting ``jobs`` workers."""
 
     def __init__(self, jobs: int) -> None:
         self._jobs = jobs
@@ -149,11 +177,16 @@ class WorkersIfWorthwhile(Executor):
     def expect(self, runs: int, seconds_each: float) -> None:
         """Start the workers at once, if they pay by that estimate."""
         self._left = runs
+        self._seconds = []  # the runs of an earlier sweep may have had another size
         self._choose(seconds_each)
 
     def _choose(self, seconds_each: float) -> None:
         jobs = worthwhile_jobs(self._left, seconds_each, self._jobs)
-        if jobs > 1:
+        if jobs == 1:
+            return
+        if isinstance(self._current, Processes):
+            self._current.jobs = max(self._current.jobs, jobs)
+        else:
             self._current = Processes(jobs)
 
     def room(self) -> list[str]:
@@ -179,6 +212,11 @@ class WorkersIfWorthwhile(Executor):
         if sum(self._seconds) > WORKER_START_S / 2:
             self._choose(median(self._seconds))
         return outcomes
+
+    def cancel(self, cause: object = None) -> None:
+        """Pass it on. This process has not died in a run that raised an exception."""
+        self._notice.clear()
+        self._current.cancel(cause)
 
     def __exit__(self, *exception: object) -> None:
         self._notice.close()

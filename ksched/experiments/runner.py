@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections import Counter, deque
 from collections.abc import Iterator, Sequence
-from contextlib import nullcontext, suppress
+from contextlib import suppress
 from dataclasses import dataclass, field
 from statistics import fmean, median
 
@@ -64,26 +64,25 @@ def run_all(
     simulate: Simulate,
     executor: Executor,
     watcher: Watcher | None = None,
-    *,
-    is_open: bool = False,
 ) -> SweepResult:
     """Execute every unfinished run, including those that failed before.
 
-    ``simulate`` must be importable by name from another process. Every executor gives the same bytes. An executor that
-    ``is_open`` is left open for further runs, since its processes take seconds to start. Raises InputError if results
-    cannot be written, and Interrupted on Ctrl-C.
+    ``simulate`` must be importable by name from another process. Every executor gives the same bytes. The caller closes
+    the executor. Raises InputError if results cannot be written, and Interrupted on Ctrl-C.
     """
     result, watcher = SweepResult(), watcher or Watcher()
     watcher.planned(specs)
     try:
-        with nullcontext() if is_open else executor:
-            for outcome in _outcomes(specs, store, simulate, executor, watcher):
-                result.add(outcome)
-                watcher.finished(outcome)
-    except KeyboardInterrupt as interruption:
+        for outcome in _outcomes(specs, store, simulate, executor, watcher):
+            result.add(outcome)
+            watcher.finished(outcome)
+    except BaseException as error:
+        executor.cancel(error)  # before the caller indexes the finished runs
+        if not isinstance(error, KeyboardInterrupt):
+            raise
         finished = len(result.done) + len(result.kept)
         progress = f"{finished} of {len(specs)} runs are finished in {store.root}"
-        raise Interrupted(f"{interrupted(interruption)}: {progress}\n  repeat the command to resume") from None
+        raise Interrupted(f"{interrupted(error)}: {progress}\n  repeat the command to resume") from None
     return result
 
 

@@ -123,7 +123,7 @@ def run_on(
 ) -> Sweep:
     """Run a plan on workers that are open already. Raise InputError if a run fails."""
     with opened_store(plan, root, cache) as store:
-        result = run_all(plan.selected, store, simulate, workers, watcher, is_open=True)
+        result = run_all(plan.selected, store, simulate, workers, watcher)
     sweep = Sweep(store.root, plan, result)
     sweep.raise_failures()
     return sweep

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Any
 from ksched.common.nouns import count
 from ksched.common.plugin_warnings import is_about_plugin
 from ksched.common.stored_notes import run_warnings
-from ksched.experiments.executors import default_jobs
+from ksched.experiments.executors import PROCESSES, default_jobs, make_executor
 from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.plan import Plan
 from ksched.experiments.repetitions import EarlierRuns
 from ksched.experiments.study.facts import Message
 from ksched.experiments.study.planner import StudyPlanner, run_in_scratch
-from ksched.experiments.study.running import run_plan
+from ksched.experiments.study.running import run_plan, write_divergences
 from ksched.experiments.sweep import Sweep
 from ksched.question import WAITS
 from ksched.traces.replicates import RECORDED_SEED
@@ -35,9 +35,12 @@ def conduct(
     only: Iterable[str] = (),
     in_batches: Callable[[RunPlan, Plan], Sweep] | None = None,
     before_runs: Callable[[Plan], object] = lambda plan: None,
+    jobs: int | None = None,
+    executor: str = PROCESSES,
+    find_divergences: bool = True,
     **options: Any,
 ) -> Sweep:
-    """Settle a study, make its runs and their follow-ups, and write its exports.
+    """Settle a study, make its runs and their follow-ups on one pool of workers, and write its exports.
 
     Args:
         planner: The study.
@@ -45,25 +48,32 @@ def conduct(
         only: Run selectors. With any, no first replay is made, and those in the directory are used.
         in_batches: Makes the runs of the settled plan, if it may stop before the last seed.
         before_runs: Gets the settled plan.
+        jobs: The number of worker processes, as for :func:`make_executor`.
+        executor: "processes" or "dask://HOST:PORT".
+        find_divergences: Whether to update ``divergence.json`` in the ``directory``.
         **options: Those of :func:`run_plan`.
     """
     planner.check_limits()
     only = tuple(only)
     if not only and in_batches is None:
         options["outlook"] = planner.outlook
-    run = _runner(planner, directory, options)
-    run_aside = partial(run, with_notes=False, find_divergences=False, events=None)
-    if not only:
-        run_early = partial(run_aside, is_last=False)
-        planner.settle_runs(run_early, directory)
-        _try_requests(planner, run_early, options.get("jobs") or default_jobs())
-        _preview(planner, run_early)
-    elif directory is not None:
-        planner.recall(directory)
-    plan = planner.plan(only)
-    before_runs(plan)
-    sweep = run(plan) if in_batches is None else in_batches(run, plan)
-    sweep = planner.finish(sweep, run_aside)
+    with make_executor(executor, jobs) as workers:
+        run = _runner(planner, directory, {**options, "workers": workers})
+        run_aside = partial(run, with_notes=False, events=None)
+        if not only:
+            run_early = partial(run_aside, is_last=False)
+            planner.settle_runs(run_early, directory)
+            _try_requests(planner, run_early, jobs or default_jobs())
+            _preview(planner, run_early)
+        elif directory is not None:
+            planner.recall(directory)
+        plan = planner.plan(only)
+        before_runs(plan)
+        sweep = run(plan) if in_batches is None else in_batches(run, plan)
+        sweep = planner.finish(sweep, run_aside)
+    # The workers have exited, so their memory is free for the analysis.
+    if find_divergences and directory is not None:
+        write_divergences(sweep, jobs)
     if plan.experiment.exports and (sweep.result.done or sweep.result.kept):
         from ksched.report.export.load_curves import write_exports
 

@@ -278,7 +278,7 @@ class StudyPlanner:
 
 def run_in_scratch(plan: Plan, **options: Any) -> Sweep:
     """Run a plan in a directory that lasts until Python exits, with the ``options`` of :func:`run_plan`."""
-    options = {"jobs": 1, "progress": False, "cache": scratch_folder() / "runs", **options, "find_divergences": False}
+    options = {"progress": False, "cache": scratch_folder() / "runs", **options}
     return run_plan(plan, _scratch_directory(plan), **options)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from functools import cache, cached_property, partial
 from pathlib import Path
@@ -27,7 +28,7 @@ from ksched.experiments.study.facts import Message, Purpose
 from ksched.experiments.study.loading import given_experiment
 from ksched.experiments.study.metrics import experiment_metrics, goal_of, limits_of_plan, require_values
 from ksched.experiments.study.planner import StudyPlanner, run_in_scratch
-from ksched.experiments.study.running import run_plan
+from ksched.experiments.study.running import run_plan, write_divergences
 from ksched.experiments.sweep import Sweep, create_store, default_output
 from ksched.experiments.tune_keys import TuneKeys
 from ksched.experiments.tuning.candidates import check_train, searched_policy, with_candidates
@@ -164,45 +165,54 @@ def tune(
         ['trial-000', 'trial-001']
     """
     given = given_experiment(Path(experiment), data=data)
-    return _Tuning(given, output, trials, data, jobs, executor).run(progress)
+    if given.tune is None:
+        raise InputError("the experiment has no 'tune' section", where=given.document.where(), hint=_TUNE)
+    jobs = jobs or default_jobs()
+    with make_executor(executor, jobs, _time_limit_s(given, given.tune, executor)) as workers:
+        # The first replays are kept in a temporary folder, which Dask's workers cannot reach.
+        local = nullcontext(workers) if executor == PROCESSES else make_executor(PROCESSES, jobs)
+        with local as first_workers, first_workers.without_time_limit():
+            tuning = _Tuning(given, given.tune, output, trials, data, first_workers)
+        tuned = tuning.run(workers, progress)
+    write_divergences(tuned.sweep, jobs)
+    return tuned
+
+
+def _time_limit_s(experiment: Experiment, keys: TuneKeys, executor: str) -> float | None:
+    """Return the time limit of a trial's runs. Raise InputError if the executor cannot enforce it."""
+    if keys.time_limit is None:
+        return None
+    where = experiment.document.where(("tune", "time_limit"))
+    seconds = parse_time_limit(keys.time_limit, where)
+    if executor != PROCESSES:
+        raise InputError("Dask workers cannot enforce a time limit", where=where, hint="use ksched.Objective")
+    return seconds
 
 
 class _Tuning:
     def __init__(
         self,
         experiment: Experiment,
+        keys: TuneKeys,
         output: Path | str | None,
         trials: int | None,
         data: Path | str | None,
-        jobs: int | None,
-        executor: str,
+        workers: Executor,
     ) -> None:
-        if experiment.tune is None:
-            raise InputError(
-                "the experiment has no 'tune' section",
-                where=experiment.document.where(),
-                hint=_TUNE,
-            )
-        self.keys: TuneKeys = experiment.tune
+        self.keys = keys
         self.number = trials or self.keys.trials
         self.output = Path(output) if output is not None else default_output(experiment.name)
         whole = self.output.resolve()
         self.directory = whole.with_name(f"{whole.name}-search")
         ResultStore(self.output).check_owner(experiment.name)  # it is first written after the search
         self.data = None if data is None else Path(data)
-        self.jobs = jobs or default_jobs()
-        self.executor = executor
-        limit, where = self.keys.time_limit, experiment.document.where(("tune", "time_limit"))
-        self.time_limit_s = None if limit is None else parse_time_limit(limit, where)
-        if limit is not None and executor != PROCESSES:
-            raise InputError("Dask workers cannot enforce a time limit", where=where, hint="use ksched.Objective")
         check_train(experiment)
         self.metrics, self.goals = _goals(experiment, self.keys)
         self._messages: list[Message] = []
         self._defaults = experiment.defaults
         self._planner = StudyPlanner(experiment, data=data, notify=self._messages.append)
         self.policy = searched_policy(self._planner.experiment)
-        self._planner.settle(partial(run_in_scratch, jobs=jobs))
+        self._planner.settle(partial(run_in_scratch, workers=workers))
         self.experiment = self._planner.experiment
         first = {name: argument.first for name, argument in self.keys.arguments.items()}
         self.remarks = self._check(first)
@@ -241,7 +251,7 @@ class _Tuning:
             )
         return ()
 
-    def run(self, progress: Callable[[Progress], object]) -> Tuned:
+    def run(self, workers: Executor, progress: Callable[[Progress], object]) -> Tuned:
         try:
             from ksched.experiments.tuning.search import Search
         except ImportError as error:
@@ -250,11 +260,10 @@ class _Tuning:
             ) from error
         metrics = [self.metrics[name] for name, _ in self.goals]
         search = Search(self.keys, metrics, self.number, self.limits)
-        with make_executor(self.executor, self.jobs, self.time_limit_s) as executor:
-            for _ in search.run(lambda asked: self._evaluate(asked, executor)):
-                leading = next(iter(search.best()), None)
-                goal, baseline = _goal_name(self.goals[0]), self.experiment.baseline["policy"]
-                progress(Progress(len(search.trials), self.number, leading, goal, baseline))
+        for _ in search.run(lambda asked: self._evaluate(asked, workers)):
+            leading = next(iter(search.best()), None)
+            goal, baseline = _goal_name(self.goals[0]), self.experiment.baseline["policy"]
+            progress(Progress(len(search.trials), self.number, leading, goal, baseline))
         table = self._finish(search.trials)
         best = search.best()
         self.remarks += self._rejections(search.trials, has_best=bool(best))
@@ -274,9 +283,10 @@ class _Tuning:
         seen = _runs_on_training_trace(plan, self._training_plan(chosen))
         tuned_runs = [run.spec.run_id for run in seen if all(cell["policy"] in names for cell in run.cells)]
         plan = replace(plan, tuned_runs=tuple(tuned_runs))
-        run = partial(run_plan, output=self.output, jobs=self.jobs, executor=self.executor, progress=False)
-        sweep = run(plan)
-        sweep = replace(sweep, plan=self._planner.finish(sweep, run).plan)
+        run = partial(run_plan, output=self.output, workers=workers, progress=False)
+        with workers.without_time_limit():
+            sweep = run(plan)
+            sweep = replace(sweep, plan=self._planner.finish(sweep, run).plan)
         self.remarks += tuple(message if isinstance(message, str) else message.text for message in self._messages)
         policies = {name: held_out.document.data["axes"]["policy"][name] for name in names}
         return Tuned(tuple(trial.values for trial in best), policies, table, sweep, self.directory, self.remarks)
@@ -316,7 +326,7 @@ class _Tuning:
 
         plan = self._training_plan({_name(number): values for number, values in asked})
         store = create_store(plan, self.directory)
-        run_all(plan.selected, store, simulate, executor, is_open=True)
+        run_all(plan.selected, store, simulate, executor)
         if not any(store.state(spec.run_id) == "done" for spec in plan.selected):
             return [Trial(number, values, (math.nan,) * len(self.goals)) for number, values in asked]
         results = open_results(self.directory)

@@ -57,7 +57,13 @@ def simulate_and_list_modules(run: RunSpec, progress: Progress) -> RunOutput:
 
 def sweep(specs: list[RunSpec], root: Path, jobs: int | None = 1, executor: str = "processes") -> SweepResult:
     """Run these: by default in local processes, or in this one."""
-    return run_all(specs, open_store(root), simulate, make_executor(executor, jobs))
+    return run_and_close(specs, open_store(root), simulate, make_executor(executor, jobs))
+
+
+def run_and_close(specs, store, simulate, executor, watcher=None) -> SweepResult:
+    """Run these on an executor that has no other sweep."""
+    with executor:
+        return run_all(specs, store, simulate, executor, watcher)
 
 
 def contents(root: Path) -> dict[str, bytes]:

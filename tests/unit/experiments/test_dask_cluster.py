@@ -15,9 +15,9 @@ import pytest
 
 from ksched.errors import InputError
 from ksched.experiments.executors import Executor, make_executor
-from ksched.experiments.runner import Watcher, run_all
+from ksched.experiments.runner import Watcher
 
-from .fakes import contents, open_store, simulate, spec, sweep
+from .fakes import contents, open_store, run_and_close, simulate, spec, sweep
 
 distributed = pytest.importorskip("distributed", reason="needs the extra ksched[dask]")
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("default")]  # Dask's own warnings are not ours to fix
@@ -37,7 +37,7 @@ def on(cluster: distributed.LocalCluster) -> Executor:
 def test_results_are_the_same_bytes_as_in_this_process_and_failures_stay_alone(cluster, tmp_path):
     specs = [spec(n) for n in range(8)] + [spec(8, "raise")]
     sweep(specs, tmp_path / "here")
-    result = run_all(specs, open_store(tmp_path / "dask"), simulate, on(cluster))
+    result = run_and_close(specs, open_store(tmp_path / "dask"), simulate, on(cluster))
     assert (len(result.done), list(result.failed)) == (8, [spec(8).run_id])
     finished = [{k: v for k, v in contents(tmp_path / d).items() if ".failed" not in k} for d in ("here", "dask")]
     assert finished[0] == finished[1]
@@ -57,7 +57,7 @@ class Heard(Watcher):
 def test_progress_comes_back_from_the_workers(cluster, tmp_path):
     specs = [spec(n, "slow") for n in range(6)]
     heard = Heard()
-    run_all(specs, open_store(tmp_path / "r"), simulate, on(cluster), heard)
+    run_and_close(specs, open_store(tmp_path / "r"), simulate, on(cluster), heard)
     assert heard.runs
     assert heard.runs <= {s.run_id for s in specs}
 
@@ -75,7 +75,7 @@ def test_a_killed_worker_costs_no_run_and_changes_no_byte(cluster, tmp_path):
 
     killer = threading.Thread(target=kill_one)
     killer.start()
-    result = run_all(specs, store, simulate, on(cluster))
+    result = run_and_close(specs, store, simulate, on(cluster))
     killer.join()
     assert len(result.done) + len(result.kept) == 24
     assert contents(tmp_path / "dask") == contents(tmp_path / "calm")
@@ -83,7 +83,7 @@ def test_a_killed_worker_costs_no_run_and_changes_no_byte(cluster, tmp_path):
 
 @pytest.mark.release(sampled_by="test_a_killed_worker_costs_no_run_and_changes_no_byte")
 def test_a_run_that_kills_its_workers_fails_and_the_others_go_on(cluster, tmp_path):
-    result = run_all([spec(0), spec(1, "crash"), spec(2)], open_store(tmp_path / "r"), simulate, on(cluster))
+    result = run_and_close([spec(0), spec(1, "crash"), spec(2)], open_store(tmp_path / "r"), simulate, on(cluster))
     assert sorted(result.done + result.kept) == [spec(0).run_id, spec(2).run_id]
     assert "worker process died" in result.failed[spec(1).run_id]
 
@@ -100,7 +100,7 @@ def test_the_scheduler_never_has_more_than_two_runs_a_worker(cluster, tmp_path, 
         most = max(most, len(executor._futures))
 
     monkeypatch.setattr(executor, "submit", counted)
-    run_all([spec(n) for n in range(30)], open_store(tmp_path / "r"), simulate, executor)
+    run_and_close([spec(n) for n in range(30)], open_store(tmp_path / "r"), simulate, executor)
     assert 0 < most <= 4
 
 
@@ -119,7 +119,7 @@ def test_a_killed_driver_loses_no_finished_run_and_resumes_to_the_same_bytes(clu
     driver.wait()
     finished = set(os.listdir(runs))
     assert 6 <= len(finished) < 24
-    result = run_all(specs, open_store(tmp_path / "dask"), simulate, on(cluster))
+    result = run_and_close(specs, open_store(tmp_path / "dask"), simulate, on(cluster))
     assert set(result.kept) >= finished
     assert contents(tmp_path / "dask") == contents(tmp_path / "calm")
 
@@ -141,7 +141,7 @@ def test_workers_with_several_threads_are_refused(tmp_path):
         distributed.LocalCluster(n_workers=1, threads_per_worker=2, processes=True, dashboard_address=":0") as local,
         pytest.raises(InputError, match="has 2 threads"),
     ):
-        run_all([spec(0)], open_store(tmp_path / "r"), simulate, on(local))
+        run_and_close([spec(0)], open_store(tmp_path / "r"), simulate, on(local))
 
 
 @pytest.mark.parametrize("name", ["dask", "dask://", "proceses", "threads"])

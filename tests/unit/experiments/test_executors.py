@@ -17,12 +17,12 @@ from ksched.errors import InputError
 from ksched.experiments import executors, load_experiment
 from ksched.experiments.executors import Processes, make_executor, worthwhile_jobs
 from ksched.experiments.plan import make_plan
-from ksched.experiments.runner import Watcher, run_all
+from ksched.experiments.runner import Watcher
 from ksched.experiments.store import ResultStore
 from ksched.experiments.worker import Task
 from ksched.runs.run_spec import RunOutcome
 
-from .fakes import contents, open_store, simulate, simulate_and_list_modules, spec, sweep
+from .fakes import contents, open_store, run_and_close, simulate, simulate_and_list_modules, spec, sweep
 from .small import experiment_file, make_trace
 
 
@@ -35,7 +35,7 @@ def planned(path: Path, output: Path):
 def test_a_worker_imports_neither_charts_nor_statistics_nor_the_terminal(tmp_path):
     make_trace(tmp_path, [{}])
     plan, store = planned(experiment_file(tmp_path), tmp_path / "r")
-    run_all(plan.selected, store, simulate_and_list_modules, Processes(1))
+    run_and_close(plan.selected, store, simulate_and_list_modules, Processes(1))
     modules = set(store.facts(plan.selected[0].run_id)["notes"])
     assert "ksched.runs.simulation" in modules
     assert not modules & {
@@ -57,7 +57,7 @@ def test_a_run_of_the_quickstart_stays_below_300_mib(tmp_path):
     plan, store = planned(path, tmp_path / "r")
     from ksched.runs.simulation import simulate as real
 
-    run_all(plan.selected[:1], store, real, Processes(1))
+    run_and_close(plan.selected[:1], store, real, Processes(1))
     assert store.timing(plan.selected[0].run_id)["max_rss_kib"] < 300 * 1024
 
 
@@ -81,7 +81,7 @@ def test_a_killed_worker_costs_no_run_and_changes_no_byte(tmp_path):
     sweep(specs, tmp_path / "calm")
     executor = Processes(2)
     watcher = KillOnce(executor, specs[3].run_id)
-    result = run_all(specs, open_store(tmp_path / "r"), simulate, executor, watcher)
+    result = run_and_close(specs, open_store(tmp_path / "r"), simulate, executor, watcher)
     assert watcher.run_id is None, "the worker was never killed"
     assert (len(result.done) + len(result.kept), result.failed) == (6, {})
     assert contents(tmp_path / "r") == contents(tmp_path / "calm")
@@ -91,7 +91,7 @@ def test_a_killed_worker_costs_no_run_and_changes_no_byte(tmp_path):
 def test_workers_that_cannot_start_are_one_message(tmp_path, monkeypatch):
     monkeypatch.setattr("ksched.experiments.executors.prepare_for_runs", os.abort)
     with pytest.raises(InputError, match="worker processes crashed"):
-        run_all([spec(n) for n in range(5)], open_store(tmp_path / "r"), simulate, Processes(1))
+        run_and_close([spec(n) for n in range(5)], open_store(tmp_path / "r"), simulate, Processes(1))
 
 
 def test_nothing_is_left_running_when_a_sweep_is_over(tmp_path):
@@ -124,7 +124,7 @@ def test_another_ksched_than_the_one_that_planned_a_run_does_not_compute_it(tmp_
 
     store = open_store(tmp_path / "r")
     other = replace(spec(1), ksched={"version": "0", "source": "another"})
-    result = run_all([other, spec(2)], store, simulate, Processes(1))
+    result = run_and_close([other, spec(2)], store, simulate, Processes(1))
     assert result.done == [spec(2).run_id]
     assert "ksched itself changed" in result.failed[other.run_id]
 
@@ -148,7 +148,7 @@ def pools(monkeypatch):
 
 @pytest.mark.parametrize(("jobs", "limit", "sizes"), [(None, None, []), (2, None, [2]), (1, None, []), (None, 5, [4])])
 def test_jobs_and_time_limits_start_workers_for_short_runs(pools, tmp_path, jobs, limit, sizes):
-    run_all([spec(1), spec(2)], open_store(tmp_path), simulate, make_executor("processes", jobs, limit))
+    run_and_close([spec(1), spec(2)], open_store(tmp_path), simulate, make_executor("processes", jobs, limit))
     assert pools == sizes
 
 

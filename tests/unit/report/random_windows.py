@@ -37,7 +37,7 @@ def check(seed, folder):
         inputs = Inputs()
         axes = {"policy": {label: inputs.policy(one) for label, one in policies.items()}}
         plan = make_plan(inputs.experiment({"name": name, "axes": axes, "trace": fragment}, "test"))
-        results = run_plan(plan, folder / name, jobs=1, progress=False, find_divergences=False).results
+        results = run_plan(plan, folder / name, progress=False).results
         estimates = [estimate for metric in METRICS for estimate in estimates_of(results, all_metrics()[metric])]
         found.append({(estimate.metric.name, estimate.part): estimate.found for estimate in estimates})
     windows, whole = found

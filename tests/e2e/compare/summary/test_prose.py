@@ -190,9 +190,9 @@ def test_two_comparisons_cannot_share_a_directory_at_once(tmp_path):
     with reserved_for(first, out), reserved_for(first, out), pytest.raises(InputError, match="is running"):
         reserved_for(second, out).__enter__()
     with reserved_for(second, out):
-        sweep = run_plan(second, out, jobs=1, progress=False, find_divergences=False)
+        sweep = run_plan(second, out, progress=False)
     # Without locks, the answer is refused instead.
-    run_plan(first, out, jobs=1, progress=False, find_divergences=False)
+    run_plan(first, out, progress=False)
     with pytest.raises(InputError, match="taken over"):
         sweep.own_results()
 
