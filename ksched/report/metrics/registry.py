@@ -212,7 +212,7 @@ class Metric:
             hidden = run.hidden
             run = run.plain
         has_own_columns = "job_columns" in run.run.counts or "node_columns" in run.run.counts
-        if has_own_columns and id(self.function) not in _shipped_functions():
+        if has_own_columns and not has_shipped_code(self):
             return TablesWithOwnColumns(run, hidden)
         return run
 
@@ -356,10 +356,11 @@ def all_metrics(extra: Iterable[Metric | Function] = ()) -> dict[str, Metric]:
     for given in extra:
         _add(found, metric_of(given, "metrics"), "metrics")
     # Otherwise each new built-in metric would break the programs that already use its name.
-    return shipped_metrics() | found
+    return {**shipped_metrics(), **found}
 
 
-def shipped_metrics() -> dict[str, Metric]:
+@cache
+def shipped_metrics() -> Mapping[str, Metric]:
     """Collect the metrics of the core and of the features, by name."""
     from ksched.report.metrics.outcomes import BUILT_IN
 
@@ -372,12 +373,6 @@ def shipped_metrics() -> dict[str, Metric]:
 
 def _shipped_metric(name: str) -> Metric:
     return shipped_metrics()[name]
-
-
-@cache
-def _shipped_functions() -> dict[int, Function]:
-    """Map the functions of the built-in metrics by identity, since a user's callable need not be hashable."""
-    return {id(shipped.function): shipped.function for shipped in shipped_metrics().values()}
 
 
 def without_code(metric: Metric) -> Metric:
@@ -406,14 +401,18 @@ def part_of(value: MetricValue, part: str) -> float:
 
 
 def is_shipped(metric: Metric) -> bool:
-    """Return whether a metric is one of ksched's, and not a user's of the same name."""
+    """Return whether a metric's name has its built-in meaning. A user's metric may have taken the name."""
     shipped = shipped_metrics().get(metric.name)
     return shipped is not None and shipped.function is metric.function
 
 
 def has_shipped_code(metric: Metric) -> bool:
-    """Return whether a metric's function is ksched's own code."""
-    return is_shipped_module(getattr(metric.function, "__module__", None) or "")
+    """Return whether a metric's function is ksched's own code, like those of built-in metrics and limits."""
+    function = metric.function
+    # functools.wraps gives a wrapper the module of the function within, so both have to be ksched's.
+    stated_module = getattr(function, "__module__", None) or ""
+    defining_module = getattr(function, "__globals__", {}).get("__name__", "")
+    return is_shipped_module(stated_module) and is_shipped_module(defining_module)
 
 
 def unaltered_names(metrics: Iterable[Metric]) -> frozenset[str]:
