@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import importlib.metadata
+import io
 import os
 import re
 from collections.abc import Callable
@@ -70,7 +71,8 @@ def code_digest() -> str:
         folders[:] = sorted(set(folders) - {"__pycache__"})
         for name in sorted(names):
             with suppress(OSError):  # such as an editor's lock, which is a dangling link
-                content = Path(folder, name).read_bytes()
+                with io.FileIO(os.path.join(folder, name)) as file:
+                    content = file.readall()
                 digest.update(os.fsencode(f"{folder.removeprefix(package)}/{name} {len(content)}\n") + content)
     return digest.hexdigest()
 

@@ -35,12 +35,13 @@ NAMES = (
 def modules(part: str = "") -> list[ModuleType]:
     """Import the module ``part`` of every feature that has it; by default the package itself."""
     names = [f"ksched.features.{name}.{part}".rstrip(".") for name in NAMES]
-    return [import_module(name) for name in names if _exists(name)]
+    return [module for module in map(_imported, names) if module is not None]
 
 
 @cache
-def _exists(module: str) -> bool:
-    return find_spec(module) is not None
+def _imported(name: str) -> ModuleType | None:
+    """Import a module; None if there is none of that name."""
+    return None if find_spec(name) is None else import_module(name)
 
 
 def advisers(names: Iterable[str] = NAMES) -> list[ModuleType]:

@@ -90,7 +90,7 @@ class ThisProcess(Executor):
             return []
         task, self._waiting = self._waiting, None
         self._group = task.spec.group
-        return [task(on_progress)]
+        return [task(at_most_every(_REPORT_EVERY_S, on_progress))]
 
     def cancel(self, cause: object = None) -> None:
         """Forget the waiting task."""

@@ -27,12 +27,12 @@ from ksched.common.result_directory.layout import (
     INPUTS,
     ORIGIN,
     POLICIES_FILE,
-    RUN_FILES,
     RUN_ID_PATTERN,
     SCHEMA_VERSION,
     TABLES,
     ResultDirectory,
     is_run,
+    run_files,
 )
 from ksched.errors import InputError
 from ksched.experiments.reuse import USED
@@ -229,9 +229,10 @@ class ResultStore(ResultDirectory):
         config = {key: value for key, value in facts["config"].items() if key != "replicate"}
         if "replicate" in spec.config:
             config["replicate"] = spec.config["replicate"]
-        relabelled = pretty_json(facts | {"axes": dict(spec.axes), "trace": spec.trace, "config": config})
-        if relabelled != path.read_bytes():
-            self.write(path, relabelled)
+        relabelled = facts | {"axes": dict(spec.axes), "trace": spec.trace, "config": config}
+        # Unlike ==, JSON tells 1 from 1.0 and heeds the order of keys. Only its indented form is slow.
+        if json.dumps(relabelled) != json.dumps(facts):
+            self.write(path, pretty_json(relabelled))
 
     def write_origin(self, experiment: Path, data: Path | None) -> None:
         """Record the locations of the experiment file, of the data folder and of this directory."""
@@ -275,7 +276,7 @@ class ResultStore(ResultDirectory):
 
 
 def _remove_run(folder: Path) -> None:
-    remove_files(folder.parent, [f"{folder.name}/{name}" for name in RUN_FILES if (folder / name).exists()])
+    remove_files(folder.parent, [f"{folder.name}/{name}" for name in run_files(folder)])
 
 
 def _require_replaceable(path: Path) -> None:
@@ -321,9 +322,8 @@ def link_run(source: Path, target: Path) -> None:
     if is_run(source) and not target.exists():
         for copy in (os.link, shutil.copyfile):
             with suppress(OSError), staging_folder(target.parent) as staging:
-                for name in RUN_FILES:
-                    if (source / name).is_file():
-                        copy(source / name, staging / name)
+                for name in run_files(source):
+                    copy(source / name, staging / name)
                 staging.rename(target)
                 return
 

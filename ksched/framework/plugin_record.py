@@ -23,7 +23,7 @@ from ksched.tables import PodView
 
 _PROMISED_METHODS = ("required_resources", "concerns")
 """These are called only for a plugin that makes the promise which names them."""
-_HOOKS = (*checked_hooks(), *_PROMISED_METHODS)
+_HOOKS = frozenset({*checked_hooks(), *_PROMISED_METHODS})
 _PROMISING_HOOKS = frozenset({"is_dormant", "retry_signature"})
 _SCORING_HOOKS = {
     "score": ("score", "normalize_score"),
@@ -291,8 +291,13 @@ def _hooks_of(plugin: Any, cls: type) -> frozenset[str]:
     attributes: dict[str, Any] = {}
     for base in reversed(cls.__mro__):
         attributes.update(vars(base))
-    # Most hooks are absent, and a failed lookup on a class is slow.
-    possible = attributes.keys() & _HOOKS if plugin is cls else _HOOKS
+    # Most hooks are absent, and a failed lookup is slow.
+    if plugin is cls:
+        possible = _HOOKS.intersection(attributes)
+    elif "__getattr__" in attributes or attributes["__getattribute__"] is not object.__getattribute__:
+        possible = _HOOKS  # it may compute any attribute
+    else:
+        possible = _HOOKS.intersection([*attributes, *getattr(plugin, "__dict__", ())])
     # A property such as `balance` only shares a hook's name, and reading it now could fail or cache a wrong value.
     properties = (property, cached_property)
     candidates = [hook for hook in possible if not isinstance(attributes.get(hook), properties)]

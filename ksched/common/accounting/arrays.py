@@ -22,7 +22,10 @@ _MANY_ROWS = 2000
 
 def ints(column: Any, null: int = NEVER) -> Ints:
     """Convert a column to int64, with ``null`` for missing values."""
-    return np.asarray(_filled(column, pa.int64(), null), dtype=np.int64)
+    # NumPy widens integers without the fixed cost of Arrow's cast.
+    if column.null_count or not pa.types.is_signed_integer(column.type):
+        column = _filled(column, pa.int64(), null)
+    return np.asarray(column, dtype=np.int64)
 
 
 def floats(column: Any) -> Floats:

@@ -187,7 +187,16 @@ def is_run(folder: Path) -> bool:
     """Return whether a folder below ``runs`` holds a finished or failed run, and not only the user's files."""
     if not RUN_ID_PATTERN.fullmatch(folder.name.removesuffix(FAILED)):
         return False
-    return any((folder / name).exists() for name in RUN_FILES)
+    return bool(run_files(folder))
+
+
+def run_files(folder: Path) -> list[str]:
+    """Name the files of a run that a folder has, in the order of ``RUN_FILES``; none if it is no folder."""
+    try:
+        entries = set(os.listdir(folder))
+    except (FileNotFoundError, NotADirectoryError):
+        return []
+    return [name for name in RUN_FILES if name in entries]
 
 
 def kubernetes_of(facts: Mapping[str, Any]) -> str | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -14,9 +14,10 @@ from ksched.framework.configure.private_copy import own_copy
 from ksched.framework.configure.profile import Profile
 from ksched.framework.protocols import REQUESTS, SCALING_POINTS, has_method
 from ksched.objects.wellknown import DEFAULT_SCHEDULER
-from ksched.runs.policies import ClusterTraits, CompletedPolicy, Policy, PolicyFragment, complete, policy_of
+from ksched.runs.policies import ClusterTraits, Policy, PolicyFragment, complete, policy_of
 from ksched.runs.policies.names import DEFAULT, absolute_reference, expand_profile_name, plugins_of
 from ksched.runs.recording.preferences import Preferences, soft_taints
+from ksched.runs.run_spec import SchedulerSource
 from ksched.traces.replaying.nodes import cluster_nodes, later_nodes
 from ksched.traces.replaying.specs import shapes_of
 from ksched.traces.trace import Trace, per_trace
@@ -103,7 +104,7 @@ def policy_traits(fragment: Fragment, folder: Path, cluster: ClusterTraits, kube
         frozenset(points),
         tuple(policy.names),
         keys,
-        _score_keys(completed),
+        _score_keys(loaded.profiles[0], completed.source),
         _lacks_scores(policy, points),
         is_deployed=not second_schedulers.isdisjoint(cluster.scheduler_names or ()),
         sizing=_sizing_keys(loaded.profiles[0], completed.source.base),
@@ -129,10 +130,8 @@ def _lacks_scores(policy: Policy, points: set[str]) -> bool:
     return bool(points) and not points & _CHOOSING_POINTS
 
 
-def _score_keys(completed: CompletedPolicy) -> dict[str, Any]:
-    """Express the scores of a policy's first profile as the keys ``score`` and ``args``."""
-    source = completed.source
-    profile = completed.load().profiles[0]
+def _score_keys(profile: Profile, source: SchedulerSource) -> dict[str, Any]:
+    """Express the scores of a profile as the keys ``score`` and ``args``."""
     entries = profile.listed["score"]
     weights = {absolute_reference(entry.plugin.reference, source.base): entry.weight for entry in entries}
     defaults = default_configuration(source.kubernetes).profiles[0].listed["score"]
@@ -212,13 +211,21 @@ def preference_scores(trace: Trace) -> frozenset[str]:
     return frozenset(preferences.scores)
 
 
-def with_preferences(fragment: dict[str, Any], scores: Collection[str]) -> dict[str, Any]:
-    """Add default ``scores`` to a fragment that has replaced them, weighted as in the default profile."""
-    own = fragment.get("score")
-    if not own or own.keys() >= set(scores):
-        return fragment
+def preference_weights(traces: Iterable[Trace]) -> dict[str, int]:
+    """Return the weights that the default profile gives to the :func:`preference_scores` of some traces."""
+    scores = frozenset[str]().union(*map(preference_scores, traces))
+    if not scores:
+        return {}
     defaults = default_configuration().profiles[0].listed["score"]
-    added = {entry.plugin.name: entry.weight * max(own.values()) for entry in defaults if entry.plugin.name in scores}
+    return {entry.plugin.name: entry.weight for entry in defaults if entry.plugin.name in scores}
+
+
+def with_preferences(fragment: dict[str, Any], weights: Mapping[str, int]) -> dict[str, Any]:
+    """Add the default scores with these ``weights`` to a fragment that has replaced them."""
+    own = fragment.get("score")
+    if not own or own.keys() >= weights.keys():
+        return fragment
+    added = {name: weight * max(own.values()) for name, weight in weights.items()}
     extended = fragment | {"score": own | added}
     if "FirstFit" in own:
         # Otherwise all other nodes would tie whenever the first one goes against a preference.

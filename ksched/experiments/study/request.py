@@ -15,7 +15,7 @@ from ksched.experiments.file import SEED, Experiment
 from ksched.experiments.study.facts import Purpose
 from ksched.experiments.study.given_trace import GivenTrace, stated_values
 from ksched.experiments.study.metrics import experiment_metrics
-from ksched.experiments.study.policy_traits import PolicyTraits, policy_traits
+from ksched.experiments.study.policy_traits import PolicyTraits, policy_traits, preference_weights
 from ksched.experiments.workloads import Workloads
 from ksched.question import BY_DEADLINES, BY_RUN_TIMES, BY_WATTS, Workload, shared_traits, workload_of
 from ksched.report.metrics.registry import Function, Metric
@@ -132,6 +132,11 @@ class StudyRequest:
         if self.traits.has_speeds or self.cluster_values("run_time.factors") or self.cluster_values("run_time.model"):
             inputs.add(BY_RUN_TIMES.input)
         return frozenset(inputs)
+
+    @cached_property
+    def preference_weights(self) -> dict[str, int]:
+        """The weights of the default scores for which its traces have preferences or soft taints."""
+        return preference_weights(given.trace for given in self.traces)
 
     @cached_property
     def replays_usage(self) -> bool:

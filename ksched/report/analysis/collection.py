@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import astuple, dataclass, field
 from functools import cache, partial
-from typing import Any
+from typing import Any, TypeVar
 
 import numpy as np
 import pandas as pd
@@ -43,6 +43,8 @@ from ksched.report.metrics.registry import Metric, unaltered_names
 
 Cell = tuple[str, str, str]
 """(workload, pair, policy): one run, or windows of one."""
+
+T = TypeVar("T")
 
 RETAINED_PODS = 200_000
 """Pods of the runs whose tables stay in memory for the charts."""
@@ -228,21 +230,29 @@ def sum_by_period(jobs: pd.DataFrame) -> Floats:
 
 
 def _values(collected: Collected, tables: RunTables, known: Mapping[str, Metric]) -> dict[str, dict[str, float]]:
-    def measure(names: Sequence[str]) -> dict[str, dict[str, float]]:
+    return _by_metric(collected, tables.run, "metrics", known, lambda metric: metric(tables))
+
+
+def _by_metric(
+    collected: Collected, run: Run, key: object, known: Mapping[str, Metric], measure: Callable[[Metric], T]
+) -> dict[str, T]:
+    """Measure each metric that has not failed, and note new failures. The built-in ones are kept under one ``key``."""
+
+    def measure_each(names: Sequence[str]) -> dict[str, T]:
         values = {}
         for name in names:
             if name in collected.failures:
                 continue
             try:
-                values[name] = known[name](tables)
+                values[name] = measure(known[name])
             except _FAILURES as error:
                 collected.failures[name] = error
         return values
 
     shipped = [name for name in known if name in collected.shipped]
-    values = kept(tables.run, ("metrics", " ".join(shipped), listed_owners(tables.run)), partial(measure, shipped))
+    values = kept(run, (key, " ".join(shipped), listed_owners(run)), partial(measure_each, shipped))
     # The rest are the user's metrics, and those that failed in the report that stored these values.
-    values |= measure([name for name in known if name not in values])
+    values |= measure_each([name for name in known if name not in values])
     return {name: values[name] for name in known if name not in collected.failures}
 
 
@@ -301,20 +311,12 @@ def _collect_common(
         value, base = (whole[side][metric.name] if side in whole else metric(side) for side in limited)
         return (common, max(each)), {part: (value[part], base[part]) for part in value if part in base}
 
-    inputs = ("common", reference.run, listed_owners(tables.run))
-    for metric in known.values():
-        if metric.common is None or metric.name in collected.failures:
-            continue
-        try:
-            if metric.name in collected.shipped:
-                counts, both = kept(tables.run, (metric.name, *inputs), partial(measure, metric))
-            else:
-                counts, both = measure(metric)
-        except _FAILURES as error:
-            collected.failures[metric.name] = error
-            continue
-        collected.common_pods.setdefault((workload, policy, metric.common, metric.whole_jobs), {})[pair] = counts
-        collected.common.setdefault(key, {})[metric.name] = both
+    on_common_pods = {name: metric for name, metric in known.items() if metric.common is not None}
+    measured = _by_metric(collected, tables.run, ("common", reference.run), on_common_pods, measure)
+    for name, (counts, both) in measured.items():
+        rule = (str(known[name].common), known[name].whole_jobs)
+        collected.common_pods.setdefault((workload, policy, *rule), {})[pair] = counts
+        collected.common.setdefault(key, {})[name] = both
 
 
 def _overlap(key: Cell, tables: RunTables, reference: RunTables) -> dict[str, Any]:

@@ -196,7 +196,8 @@ def weights_by_load(tables: RunTables, times_us: npt.ArrayLike, load_times_us: n
     """
     periods = measured_time(tables).periods
     times_us = np.asarray(times_us)
-    changes_us = np.union1d(times_us, load_times_us)
+    # Of equal times, all but the last have no duration, so they need not be removed.
+    changes_us = np.sort(np.concatenate([times_us, load_times_us]))
     changes_us = changes_us[changes_us >= times_us[0]]
     load = loads[np.searchsorted(load_times_us, changes_us, side="right") - 1]
     state = np.searchsorted(times_us, changes_us, side="right") - 1

@@ -256,7 +256,7 @@ class Run:
         if table in OPTIONAL_TABLES and table not in self.counts and not path.exists():
             raise _never_written(self, table)
         try:
-            with pq.ParquetFile(path) as file:
+            with pa.OSFile(str(path)) as source, pq.ParquetFile(source) as file:
                 yield file
         except (pa.ArrowInvalid, OSError) as error:
             if isinstance(error, FileNotFoundError):
@@ -350,6 +350,8 @@ class RunTables:
         self.run = run
         self._optional: dict[str, ColumnArrays | None] = {}
         self._columns: dict[str, ColumnArrays] = {}
+        # The results of once_a_run. The dictionary exists from the start, so that copies of the tables share it.
+        self._computed: dict[Hashable, Any] = {}
         self._unmeasured: RunTables | None = None
         self._replay: RunTables | None = None
 
@@ -678,10 +680,10 @@ def once_a_run(compute: F) -> F:
 
     @wraps(compute)
     def cached(run: RunTables, *arguments: Hashable) -> Any:
-        results = run.__dict__.setdefault(name, {})
-        if arguments not in results:
-            results[arguments] = compute(run, *arguments)
-        return results[arguments]
+        key = (name, *arguments)
+        if key not in run._computed:
+            run._computed[key] = compute(run, *arguments)
+        return run._computed[key]
 
     return cast(F, cached)
 

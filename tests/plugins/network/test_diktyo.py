@@ -45,7 +45,7 @@ def test_the_weights_are_those_of_upstreams_profile(name):
     for later_score in ("VolumeBinding", "DynamicResources"):
         upstream.pop(later_score, None)
     assert weights_of(name) == upstream
-    assert weights_of(with_preferences(fragment_of_names([name]), {"NodeAffinity"})) == upstream
+    assert weights_of(with_preferences(fragment_of_names([name]), {"NodeAffinity": 2})) == upstream
     assert weights_of("NetworkOverhead") == {"NetworkOverhead": 1}
 
 

@@ -17,7 +17,6 @@ from ksched.experiments.study.flags import advice, unused_label
 from ksched.experiments.study.policy_traits import (
     Baseline,
     orders_jobs,
-    preference_scores,
     with_preferences,
 )
 from ksched.experiments.study.request import StudyRequest
@@ -363,8 +362,8 @@ def _completed(request: StudyRequest, baseline: Baseline, name: str) -> tuple[st
     lacks_scores = "score" not in fragment and {DEFAULT, PACKING}.isdisjoint(names)
     if not lacks_scores:
         # A score that ignored the input's preferences would save nodes by that alone.
-        preferences = frozenset[str]().union(*(preference_scores(given.trace) for given in request.traces))
-        if (fair := with_preferences(fragment, preferences)) != fragment:
+        fair = with_preferences(fragment, request.preference_weights)
+        if fair != fragment:
             name += WITH_PREFERENCES
             fragment = fair
     has_own_requests = name.removesuffix(WITH_PREFERENCES) in (DEFAULT, *_SIZING_RIVALS)
