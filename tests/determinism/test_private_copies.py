@@ -5,6 +5,7 @@ import importlib
 import importlib.metadata
 import json
 import random
+import re
 import subprocess
 import sys
 
@@ -282,3 +283,23 @@ def test_without_isolation_no_run_starts_again(cause):
     assert result.table("pods", policy="Learner")["node"].tolist() == ["q", "p", "q", "p"]
     paths = {run.axes["policy"]: run.facts["path"] for run in result.results.finished}
     assert paths == {"default": "direct", "Learner": "full"}
+
+
+@pytest.mark.parametrize("is_same_file", [True, False])
+@pytest.mark.parametrize(("statement", "changed"), [("pass", []), ("log.append(1)", ["log"])])
+def test_only_a_changed_variable_is_reported_if_a_model_has_the_name_of_the_policys_module(
+    folder, is_same_file, statement, changed
+):
+    name = f"stateful_namesake_{is_same_file}_{len(changed)}"
+    model = "\nclass Slow:\n    def added_seconds(self, pod, node):\n        return 5\n"
+    model_file = folder / f"{name}.py"
+    model_file.write_text(PLUGIN.format("DAY = 86_400\nlog = []", f"n = 1; {statement}") + model)
+    if not is_same_file:
+        model_file = folder / "models" / f"{name}.py"
+        model_file.parent.mkdir()
+        model_file.write_text(f"DAY = 24\n{model}")
+    policy = importlib.import_module(name).Mine
+    result = ksched.evaluate({"it": policy}, JOBS, run_time={"model": f"{model_file}:Slow"}, jobs=1, **QUIET)
+    records = ksched.open_results(result).finished[0].facts.get("records", ())
+    notes = " ".join(record["text"] for record in records if record["kind"] == "private-change")
+    assert re.findall(rf"{name}\.(\w+)", notes) == changed

@@ -68,14 +68,13 @@ def _without_defaults(entries: Mapping[Any, Any], default: object) -> Any:
     return list, (kept,)
 
 
-def checksums(modules: Mapping[str, ModuleType]) -> dict[str, int]:
-    """Return a checksum of each variable of some modules and of their classes, by dotted name."""
+def checksums(module: ModuleType) -> dict[str, int]:
+    """Return a checksum of each variable of a module and of its classes, by dotted name."""
     values = {}
-    for module_name, module in modules.items():
-        for name, value in own_variables(vars(module)).items():
-            values[f"{module_name}.{name}"] = value
-            if isinstance(value, type) and value.__module__ == module_name:
-                values |= {f"{module_name}.{name}.{key}": member for key, member in vars(value).items()}
+    for name, value in own_variables(vars(module)).items():
+        values[f"{module.__name__}.{name}"] = value
+        if isinstance(value, type) and value.__module__ == module.__name__:
+            values |= {f"{module.__name__}.{name}.{key}": member for key, member in vars(value).items()}
     sums = {}
     models = shared_parts()
     with quiet_pickling():

@@ -78,7 +78,7 @@ class PrivateCopy:
         self._copiers: dict[PluginFile | None, Copier] = {}
         self._used = UsedFiles()
         self._warnings: list[str] = []
-        self._checksums: dict[str, int] | None = None
+        self._checksums: dict[ModuleType, dict[str, int]] = {}
         self._generators: States | None = None
 
     @property
@@ -243,19 +243,24 @@ class PrivateCopy:
         """Remember the variables of the modules copied so far, which the caller can import too."""
         from ksched.framework.configure.checksums import checksums
 
-        self._checksums = checksums(self.modules.whole) | (self._checksums or {})
+        # Modules are told apart by identity, since a plugin file may later take over the name of one.
+        for module in self.modules.whole.values():
+            if module not in self._checksums:
+                self._checksums[module] = checksums(module)
 
     def changes(self) -> tuple[str, ...]:
         """Return a note if a watched variable has changed. It is given once."""
-        if self._checksums is None:
+        if not self._checksums:
             return ()
         from ksched.framework.configure.checksums import checksums
 
-        now = checksums(self.modules.whole)
-        changed = [name for name, before in self._checksums.items() if now.get(name) != before]
+        changed = []
+        for module, before in self._checksums.items():
+            now = checksums(module)
+            changed += [name for name in before if now.get(name) != before[name]]
         if not changed:
             return ()
-        self._checksums = None
+        self._checksums = {}
         return (
             f"the policy changed its private copy of {', '.join(changed[:3])}; yours is unchanged. To get values out "
             'of a run, call cycle.record(...) and read result.table("plugin_values"), or use '
