@@ -203,7 +203,8 @@ class Judge:
         self._warn_of_backlog(_runs_of(grid))
         measured: Values = pickle.loads(baseline).with_metrics(self._metrics, self._limits)
         measured.add(grid, per_window=[self._metric])
-        for workload, gap in measured.gaps(_CANDIDATE, BASELINE, self._metric, self._names[0][1]).items():
+        ranked = measured.for_ranking(BASELINE)
+        for workload, gap in ranked.gaps(_CANDIDATE, BASELINE, self._metric, self._names[0][1]).items():
             where = workload if len(grid.workloads) > 1 else None
             raise InputError(describe(gap, "the candidate", "the baseline"), where=where)
         if not measured.differences(_CANDIDATE, BASELINE, *self._names[0]):
@@ -213,16 +214,20 @@ class Judge:
             for workload in grid.workloads
             for seed, value in measured.replicates(Key(workload, _CANDIDATE, *self._names[0])).items()
         }
+        metrics = self._candidate_means(measured)
+        value = self._candidate_means(ranked).get(".".join(self._names[0]).removesuffix("."), math.nan)
+        charges = ranked.charges(_CANDIDATE, BASELINE, self._metric, self._names[0][1])
+        if self._counts_run_times and any(has_changed_jobs(RunTables(run).replay) for run in _runs_of(grid)):
+            value += _added_run_time(measured)
+        return Outcome(value + fmean(charges.values()), None, metrics, values, tuple(self._warnings))
+
+    def _candidate_means(self, measured: Values) -> dict[str, float]:
+        """Average each of the objective's metrics over the workloads."""
         means: dict[str, list[float]] = {}
         for key, mean in measured.means().items():
             if key.policy == _CANDIDATE and {(key.metric, key.part), (key.metric, "")}.intersection(self._names):
                 means.setdefault(f"{key.metric}.{key.part}".removesuffix("."), []).append(mean)
-        metrics = {name: fmean(each) for name, each in means.items()}
-        value = metrics.get(".".join(self._names[0]).removesuffix("."), math.nan)
-        charges = measured.charges(_CANDIDATE, BASELINE, self._metric, self._names[0][1])
-        if self._counts_run_times and any(has_changed_jobs(RunTables(run).replay) for run in _runs_of(grid)):
-            value += _added_run_time(measured)
-        return Outcome(value + fmean(charges.values()), None, metrics, values, tuple(self._warnings))
+        return {name: fmean(each) for name, each in means.items()}
 
 
 def _added_run_time(measured: Values) -> float:

@@ -23,6 +23,7 @@ class Outcome:
     Attributes:
         value: The metric as ``Evaluation.summary`` gives it, averaged over workloads, with a charge for any gain at the
             cost of unmeasured jobs. If ksched chose mean wait, it includes the run time that suspensions add.
+            Unless a time is stated, a mean of nodes or of their price is its total over the length of all replays.
             After an error it is infinity if lower is better, otherwise minus infinity.
         error: Why the candidate has the worst value, or None.
         metrics: The objective's metrics by name; empty after an error.

@@ -160,6 +160,7 @@ class Evaluation:
         """Name the metrics of :meth:`summary`, which include every one that the headline may have."""
         from ksched.report.analysis.primary import chosen_metrics, metrics_of, own_metrics, question_of
         from ksched.report.answer.columns import PREFERENCES, TIE_BREAKERS
+        from ksched.report.metrics.totals import deciding_name
 
         named = metrics_of(self._results, self._metrics)
         if chosen_metrics(self._results):
@@ -168,8 +169,8 @@ class Evaluation:
         asked = [text.partition(".")[0] for text in (*question.metrics, *question.further)]
         names = [*SUMMARY, *asked]
         is_timed = any(run.pending_time_meaningful for run in self._results.finished)
-        if is_timed:  # a mean of nodes gives way to its total in the headline
-            names += [metric.total for name, metric in named.known.items() if name in asked and metric.total]
+        # The time of any timed replay may be open, and the headline then has a mean's total.
+        names += [deciding_name(metric, is_timed) for name, metric in named.known.items() if name in asked]
         if not named.names:
             names += _USUAL_WITH_TIMES if is_timed else _USUAL_WITHOUT_TIMES
             names += [*_USUAL, *PREFERENCES, *TIE_BREAKERS]

@@ -43,6 +43,7 @@ from ksched.report.data.windows import PERIOD, whole_replay
 from ksched.report.metrics.fairness import deadline_misses
 from ksched.report.metrics.interruptions import moved_pods
 from ksched.report.metrics.registry import JobMeans, Metric, all_metrics, part_of
+from ksched.report.metrics.totals import deciding_name
 from ksched.report.page.numbers import shared_scale
 
 Runner = Callable[[Plan], Results]
@@ -286,8 +287,9 @@ def whole_tables(run: Run) -> RunTables:
 
 def describe_values(replays: list[RunTables], metric: Metric, part: str) -> str:
     """Name a metric and each policy's value; "" if none has one. A mean of nodes gives way to its total."""
-    if metric.total and any(measured_time(replay).is_open for replay in replays):
-        metric = all_metrics()[metric.total]
+    name = deciding_name(metric, any(measured_time(replay).is_open for replay in replays))
+    if name != metric.name:
+        metric = all_metrics()[name]
     values = mean_by_policy(replays, metric, part)
     if all(map(math.isnan, values.values())):
         return ""

@@ -69,7 +69,8 @@ class Tuned:
         best: The best arguments; with several goals, the Pareto front. Trials that did less work than the baseline
             (column ``less_work``) or broke a limit (``broken_limit``) are excluded.
         policies: The tuned policies by name, in the format of an experiment file.
-        trials: One row per trial: its arguments and, per goal, the mean training difference from the baseline.
+        trials: One row per trial: its arguments and, per goal, the mean training difference from the baseline. For a
+            mean of nodes, long replays count for more, as in an objective's ``Outcome``.
         sweep: The evaluation runs.
         search: The result directory of the trials.
         remarks: Warnings about the search.
@@ -337,11 +338,12 @@ class _Tuning:
         measured.add(Grid(results, {"policy": baseline}))
         measured.require_bounded_values(baseline, self.experiment.document.where(("tune", "limits")))
         goals = [(self.metrics[goal], part) for goal, part in self.goals]
+        ranked = measured.for_ranking(baseline)
         found = []
         for number, values in asked:
             name = _name(number)
-            differences = tuple(measured.credited(name, baseline, *goal) for goal in goals)
-            gaps = (gap for goal in goals for gap in measured.gaps(name, baseline, *goal).values())
+            differences = tuple(ranked.credited(name, baseline, *goal) for goal in goals)
+            gaps = (gap for goal in goals for gap in ranked.gaps(name, baseline, *goal).values())
             records = {place: record for (policy, place), record in measured.records.by_cell.items() if policy == name}
             found.append(Trial(number, values, differences, records, next(gaps, None)))
         return found

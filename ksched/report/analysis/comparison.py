@@ -54,6 +54,7 @@ from ksched.report.data.windows import ALL_WINDOWS
 from ksched.report.metrics.fairness import with_slowdown_bound
 from ksched.report.metrics.outcomes import since_release
 from ksched.report.metrics.registry import Function, JobMeans, Metric, part_value
+from ksched.report.metrics.totals import deciding_name
 from ksched.report.page.numbers import Change, change_text, has_typical, scale, shown_change
 
 if TYPE_CHECKING:
@@ -396,8 +397,7 @@ def _compare(results: Results, baseline: str | Mapping[str, str] | None, named: 
     values = _per_run(known, parts, collected)
     per_replay = _of_replays(values, grid)
     question = question_of(results, named, max(collected.waiting_shares, default=1.0))
-    # Without a stated time, a mean of nodes is no count of them, so its total is shown and tested instead.
-    totals = {name: one.total for name, one in known.items() if one.total in known and collected.has_open_time}
+    totals = {name: deciding_name(one, collected.has_open_time) for name, one in known.items() if one.total in known}
     question = question._replace(metrics=tuple(_as_total(text, totals) for text in question.metrics))
     family = _family(results, grid, everything, parts, per_replay, question, is_declared=bool(declared))
     known = _named_for_services(known, values, question)

@@ -21,7 +21,7 @@ class Differences:
         eligibility: The limits.
         primary: The metrics that are tested.
         variants: The groups of policies from each of which a winner is picked.
-        totals: The total that decides for each mean of nodes.
+        totals: The metric that decides for each mean that has a total.
     """
 
     def __init__(

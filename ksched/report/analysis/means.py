@@ -15,8 +15,10 @@ from ksched.report.analysis.limits import NO_LIMITS, Limits
 from ksched.report.analysis.measures import Records
 from ksched.report.analysis.rules import Violation
 from ksched.report.analysis.unmeasured import BySeed, Overall, charge, over_all_jobs
+from ksched.report.data.measured_time import measured_time
 from ksched.report.data.results import RunTables
 from ksched.report.metrics.registry import Metric
+from ksched.report.metrics.totals import deciding_name
 
 ByPart = dict[tuple[str, str], float]
 """Values by metric and part."""
@@ -46,6 +48,9 @@ class Values:
         self._overall: dict[Key, dict[str, Overall]] = {}
         self._metrics = list(metrics)
         self._limits = limits
+        self._lengths_us: dict[tuple[str, str], dict[str, float]] = {}
+        """(workload, policy) -> seed -> what turns a mean into its total. It is noted only for such metrics."""
+        self._has_open_time = False
 
     def with_metrics(self, metrics: Iterable[Metric], limits: Limits = NO_LIMITS) -> Values:
         """Return a view that measures these from now on. Without any, it can be pickled."""
@@ -71,6 +76,32 @@ class Values:
                         for name, value in _defined(per_window, tables.of_window(cells[policy])).items():
                             self.by_window.setdefault(Key(workload, policy, *name), {})[window] = value
                     self.records.add(workload, policy, seed, tables, self._limits)
+                    if any(metric.total for metric in self._metrics):
+                        time = measured_time(tables)
+                        length_us = 0.0 if time.is_instant else time.length_us  # an instant has no total
+                        self._lengths_us.setdefault((workload, policy), {})[seed] = length_us
+                        self._has_open_time |= time.is_open
+
+    def for_ranking(self, baseline: str) -> Values:
+        """Return a view whose averages rank policies as a comparison does.
+
+        Where a mean gives way to its total, each of its values is that total over the mean length of the
+        ``baseline``'s runs. A long replay then counts for more than a short one, and the unit stays.
+        """
+        means = {metric.name for metric in self._metrics if deciding_name(metric, self._has_open_time) != metric.name}
+        lengths_us = [fmean(own.values()) for (_, policy), own in self._lengths_us.items() if policy == baseline]
+        if not means or not any(lengths_us):
+            return self
+        mean_length_us = fmean(lengths_us)
+        view = copy(self)
+        view.by_seed = dict(self.by_seed)
+        view._overall = dict(self._overall)
+        for key in (key for key in self.by_seed if key.metric in means):
+            weights = {seed: us / mean_length_us for seed, us in self._lengths_us[key.workload, key.policy].items()}
+            view.by_seed[key] = {seed: value * weights[seed] for seed, value in self.by_seed[key].items()}
+            overall = self._overall.get(key, {})
+            view._overall[key] = {seed: one._replace(value=one.value * weights[seed]) for seed, one in overall.items()}
+        return view
 
     def replicates(self, key: Key) -> dict[str, float]:
         """Return the defined values of each draw or seed, or of each window if they were asked for."""

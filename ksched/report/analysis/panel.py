@@ -90,8 +90,9 @@ def rank(results: Results, members: Sequence[str], metric: Metric, part: str) ->
     No limit applies: the rival is the best in the metric among those that keep the rules and do the work.
     """
     grid = Grid(results, {POLICY_AXIS: members[0]})
-    values = Values([metric])
-    values.add(grid)
+    measured = Values([metric])
+    measured.add(grid)
+    values = measured.for_ranking(members[0])
     means = values.means()
     uninformed = {run.axes[POLICY_AXIS] for run in results.finished if lacked_inputs(run)}
 

@@ -23,7 +23,7 @@ HEADLINES = 6
 
 def columns_of(comparison: Comparison, keys: Iterable[Key]) -> list[MetricColumn]:
     """Return a column for each of some metrics that has a value. A mean that is no count gives way to its total."""
-    shown = [(comparison._differences.totals.get(metric, metric), part) for metric, part in keys]
+    shown = map(comparison._differences.tested_key, keys)
     defined = [key for key in dict.fromkeys(shown) if key in comparison.defined]
     return [MetricColumn(metric, part, comparison.metrics[metric].heading(part)) for metric, part in defined]
 

@@ -13,6 +13,15 @@ from ksched.report.metrics.registry import Function, Metric, MetricValue
 from ksched.units import US_PER_HOUR
 
 
+def deciding_name(metric: Metric, has_open_time: bool) -> str:
+    """Name the metric by which policies are ranked and tested in place of this one; most stand for themselves.
+
+    Without a stated time, a mean of nodes is no count of them, and gives way to its total. That holds for a whole
+    study if the measured time of any of its workloads is open.
+    """
+    return metric.total if metric.total and has_open_time else metric.name
+
+
 def total_of(
     mean: Metric, title: str, term: str, unit: str = "h", part_units: Mapping[str, str] | None = None
 ) -> Metric:

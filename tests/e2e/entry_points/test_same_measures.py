@@ -7,6 +7,7 @@ import yaml
 
 import ksched
 import ksched.gym
+from ksched.report.analysis.panel import rank
 
 pytestmark = pytest.mark.slow
 
@@ -140,3 +141,57 @@ def test_the_energy_of_a_run_does_not_depend_on_a_slower_one(tmp_path, scaler, m
     result = ksched.evaluate({"fast": fast, "slow": slow}, job, nodes=nodes, **keys, **QUIET)
     # The fast run has both nodes for 180 s, however long the slow one takes. A node uses 0.005 kWh in that time.
     assert result.summary("energy")["energy"]["fast"] == pytest.approx(0.01)
+
+
+PACKS_ONE_TABLE = """
+class Packs:
+    name = "Packs"
+
+    def __init__(self, table: str = "short"):
+        self.table = table
+
+    def score(self, cycle, pod, nodes):
+        free = nodes.free("cpu") / nodes.allocatable("cpu")
+        return 1 - free if pod.column("table") == self.table else free
+"""
+
+
+def test_over_tables_of_unequal_length_a_mean_ranks_policies_as_its_total_does(tmp_path):
+    """Packing saves two nodes for one hour on the short table, and one node for nine hours on the long one."""
+    for name, jobs, hours in (("short", 3, 1), ("long", 2, 9), ("other", 2, 2)):
+        rows = [{"submit": 0, "run": 3600 * hours, "cpu": 1, "mem_gb": 1, "table": name}] * jobs
+        pd.DataFrame(rows).to_csv(tmp_path / f"{name}.csv", index=False)
+    pd.DataFrame({"name": list("abc"), "cpu": 4, "mem_gb": 8}).to_csv(tmp_path / "nodes.csv", index=False)
+    (tmp_path / "packs.py").write_text(PACKS_ONE_TABLE)
+    reference = f"{tmp_path / 'packs.py'}:Packs"
+
+    def packs(table):
+        return {"score": {reference: 1}, "args": {"Packs": {"table": table}}}
+
+    def trace_of(*names):
+        return {"jobs": [str(tmp_path / f"{name}.csv") for name in names], "nodes": str(tmp_path / "nodes.csv")}
+
+    metric = "nodes_in_use_mean"
+    node_hours = {"short": 1 * 1 + 2 * 9, "long": 3 * 1 + 1 * 9}
+    nodes = {table: total / (1 + 9) for table, total in node_hours.items()}
+    policies = {table: packs(table) for table in node_hours}
+    both = trace_of("short", "long")
+
+    result = ksched.evaluate(policies, both, primary=[metric], defaults="fixed", **QUIET)
+    assert (2 * result.summary("node_hours_in_use")["node_hours_in_use"]).to_dict() == pytest.approx(node_hours)
+    ranking = rank(ksched.open_results(result), list(policies), ksched.report.all_metrics()[metric], "")
+    assert ranking.winners == ["long"]
+    with ksched.Objective(both, metric=metric, baseline=packs("short"), defaults="fixed") as objective:
+        assert {table: objective(policy).value for table, policy in policies.items()} == pytest.approx(nodes)
+
+    as_workloads = {name: trace_of(name) for name in ("short", "long")}
+    experiment = {
+        "name": "lengths",
+        "defaults": "fixed",
+        "trace": trace_of("other"),
+        "axes": {"policy": {"short": packs("short"), "tuned": packs("${table}")}},
+        "tune": {"goal": metric, "arguments": {"table": ["long"]}, "train": {"trace": as_workloads}},
+    }
+    (tmp_path / "tune.yaml").write_text(yaml.safe_dump(experiment, sort_keys=False))
+    trials = ksched.tune(tmp_path / "tune.yaml", tmp_path / "out", trials=1, jobs=1).trials
+    assert trials[metric].iloc[0] == pytest.approx(nodes["long"] - nodes["short"])
