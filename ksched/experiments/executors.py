@@ -169,7 +169,7 @@ class WorkersIfWorthwhile(Executor):
 
     def __init__(self, jobs: int) -> None:
         self._jobs = jobs
-        self._current: Executor = ThisProcess()
+        self._current: ThisProcess | Processes = ThisProcess()
         self._left = 0
         self._seconds: list[float] = []
         self._notice = CrashNotice()
@@ -184,10 +184,10 @@ class WorkersIfWorthwhile(Executor):
         jobs = worthwhile_jobs(self._left, seconds_each, self._jobs)
         if jobs == 1:
             return
-        if isinstance(self._current, Processes):
-            self._current.jobs = max(self._current.jobs, jobs)
-        else:
+        if isinstance(self._current, ThisProcess):
             self._current = Processes(jobs)
+        else:
+            self._current.jobs = max(self._current.jobs, jobs)
 
     def room(self) -> list[str]:
         """Those of the executor in use."""

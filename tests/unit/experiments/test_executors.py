@@ -12,6 +12,7 @@ from types import SimpleNamespace
 
 import pytest
 
+import ksched
 from ksched.common.files import read_json
 from ksched.errors import InputError
 from ksched.experiments import executors, load_experiment
@@ -174,3 +175,66 @@ def test_a_slow_first_run_starts_workers_for_the_others(pools, tmp_path, monkeyp
     result = sweep([spec(1), spec(2), spec(3)], tmp_path, jobs=None)
     assert pools == [2]
     assert len(result.done) == 3
+
+
+def test_workers_that_a_sweep_has_started_serve_the_next_ones(monkeypatch):
+    pools = []
+    monkeypatch.setattr(executors, "Processes", lambda jobs: pools.append(Processes(jobs)) or pools[-1])
+    with executors.WorkersIfWorthwhile(8) as executor:
+        for runs, seconds_each, jobs in [(2, 60, 2), (100, 0.001, 2), (5, 60, 5), (3, 60, 5)]:
+            executor.expect(runs, seconds_each)
+            assert [pool.jobs for pool in pools] == [jobs]
+
+
+@pytest.fixture
+def sweeps(monkeypatch):
+    """The time limit of each sweep, for each pool that is made. Its tasks are done here."""
+    by_pool = []
+
+    class Here(Processes):
+        def __init__(self, *arguments):
+            super().__init__(*arguments)
+            here = executors.ThisProcess()
+            self.room, self.submit, self.completed = here.room, here.submit, here.completed
+            self.limits = []
+            by_pool.append(self.limits)
+
+        def expect(self, runs, seconds_each):
+            self.limits.append(self._time_limit_s)
+
+    monkeypatch.setattr(executors, "Processes", Here)
+    return by_pool
+
+
+@pytest.fixture
+def study(tmp_path, monkeypatch):
+    """The keys of a study whose rival is chosen by first replays."""
+    monkeypatch.chdir(tmp_path)
+    for name, run_s in (("jobs", 50), ("train", 60)):
+        Path(f"{name}.csv").write_text(f"submit,run,cpu,mem_gb\n0,{run_s},1,1\n9,20,1,1\n")
+    Path("nodes.csv").write_text("name,cpu,mem_gb\na,2,4\nb,2,4\n")
+    return {
+        "name": "one-pool",
+        "defaults": "auto",
+        "trace": {"jobs": "jobs.csv", "nodes": "nodes.csv", "replicates": {"draws": 0}},
+        "axes": {"policy": {"mine": {"score": {"BestFit": 1}}}},
+    }
+
+
+@pytest.mark.slow
+def test_all_sweeps_of_a_study_share_one_pool(sweeps, study):
+    ksched.run_experiment(study, jobs=2, progress=False)
+    (limits,) = sweeps
+    assert len(limits) > 1
+
+
+@pytest.mark.slow
+def test_a_search_has_one_pool_whose_time_limit_is_only_for_trials(sweeps, study):
+    pytest.importorskip("optuna")
+    study["axes"]["policy"]["mine"]["score"]["BestFit"] = "${weight}"
+    train = {"trace": {"train": study["trace"] | {"jobs": "train.csv"}}}
+    study["tune"] = {"arguments": {"weight": [1]}, "goal": "nodes_in_use_mean", "train": train, "time_limit": "1m"}
+    Path("tune.yaml").write_text(json.dumps(study))
+    ksched.tune("tune.yaml", trials=1, jobs=2)
+    (limits,) = sweeps
+    assert [limit for limit, _ in itertools.groupby(limits)] == [None, 60, None]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import dataclasses
+import functools
 import math
 import random
 import re
@@ -12,6 +14,9 @@ import pytest
 
 import ksched
 from ksched.errors import InputError, PluginError
+from ksched.report import RunTables, all_metrics
+from ksched.report.data.results import TablesWithOwnColumns
+from ksched.report.metrics.delay import slowdown_past_deadlines
 from ksched.tables import NodeView, PodView
 from ksched.tables.pod_columns import PodColumns
 from ksched.testing import check_plugin, make_node, make_pod, make_table
@@ -309,3 +314,18 @@ def test_a_unique_column_does_not_unbalance_the_racks_of_a_smaller_cluster():
     nodes = pd.DataFrame({"name": list("abcd"), "cpu": 4, "rack": list("xxyy"), "serial": ["s1", "s2", "s3", "s4"]})
     halved = edit_trace(from_jobs(drawn_tables(6)[0], nodes), TraceEdits(nodes="50%"))
     assert halved.nodes["rack"].to_pylist() == ["x", "y"]
+
+
+def test_only_a_users_code_gets_the_own_columns_even_under_a_built_in_name(tables, monkeypatch):
+    result = ksched.evaluate({"default": {}}, tables[0], nodes=tables[1], jobs=1, progress=False)
+    run = RunTables(ksched.open_results(result).finished[0])
+    built_in = all_metrics()["job_wait_mean"]
+
+    @functools.wraps(built_in.function)
+    def total_weight(tables):
+        return tables.jobs["weight"].sum()
+
+    assert dataclasses.replace(built_in, function=total_weight)(run) == {"": 2.5}
+    monkeypatch.setattr(TablesWithOwnColumns, "__init__", lambda *_: pytest.fail("the tables were extended"))
+    assert slowdown_past_deadlines(run) == {"": 1.0}  # a limit, which no list of metrics has
+    assert built_in(run) == {"": 0.0}
