@@ -124,6 +124,8 @@ class Inputs(PolicyInputs):
             for key in ("calls", "round_trips"):
                 if hasattr(value.get(key), "columns"):
                     value[key] = self._store_table(with_row_names(value[key]), key)
+            for key, item in value.items():
+                _refuse_data_frame(key, item)
         return super().plain(value)
 
     def _table_path(self, table: Any, name: str) -> str:
@@ -148,6 +150,17 @@ class Inputs(PolicyInputs):
         if not folder.exists():
             traces.write_trace(compacted(trace), folder)
         return str(folder)
+
+
+def _refuse_data_frame(key: object, value: Any) -> None:
+    """Raise InputError for a table in memory, which its method ``filter`` would let pass for a plugin."""
+    is_of_library = type(value).__module__.partition(".")[0] in ("pandas", "polars", "pyarrow")
+    if not (is_of_library and hasattr(value, "columns")):
+        return
+    hint = "if it takes a table, write this one to a file, and give the path"
+    if key == "usage":
+        hint = 'give measured usage with the job table, as the workload {"jobs": jobs, "usage": table}'
+    raise InputError(f"the key {key!r} cannot be a {type(value).__name__}", hint=hint)
 
 
 def _is_list_of(value: Any, kind: type | UnionType) -> bool:

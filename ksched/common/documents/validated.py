@@ -152,7 +152,8 @@ def _refusal(error: ValidationError, model: type[BaseModel], data: Any, source: 
     if fault["type"] == "extra_forbidden":
         known = sorted(_keys_at(model, path[:-1]))
         hint = did_you_mean(str(path[-1]), known) or ("known keys: " + ", ".join(known) if known else None)
-        return InputError(f"unknown key {source.name(path)!r}", where=source.place(path), hint=hint)
+        name = source.name(path) or str(path[-1])  # the keys that come from options have no names
+        return InputError(f"unknown key {name!r}", where=source.place(path), hint=hint)
     if fault["type"] == "missing":
         return InputError(f"{source.name(path)!r} is missing", where=source.place(path))
     return _refused(source, path, *wrong_value(fault, source.written(path)))

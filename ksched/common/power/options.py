@@ -90,6 +90,14 @@ class EnergyOptions(Options):
         """``energy: true`` takes all defaults."""
         return {} if data is True else data
 
+    @model_validator(mode="before")
+    @classmethod
+    def _refuse_pue(cls, data: Any) -> Any:
+        """Name the key for what a node table calls ``pue``."""
+        if isinstance(data, dict) and {"pue", "PUE"} & data.keys():
+            raise ValueError("there is no key 'pue': the power usage effectiveness is the key 'overhead'")
+        return data
+
     @model_validator(mode="after")
     def _check_one_model(self) -> EnergyOptions:
         if self.args and self.model is None:

@@ -193,3 +193,10 @@ class Picky:
 
     def filter(self, cycle, pod, nodes):
         return nodes.free("cpu") < 0
+
+
+@pytest.mark.parametrize(("key", "hint"), [("usage", '"usage": table'), ("prices", "to a file")])
+def test_a_table_under_a_key_that_takes_none_is_refused_by_name(key, hint):
+    with pytest.raises(InputError, match=f"'{key}' cannot be a DataFrame") as refusal:
+        ksched.evaluate("BestFit", JOBS, nodes=NODES, **{key: JOBS})
+    assert hint in refusal.value.hint

@@ -13,7 +13,7 @@ from typer.testing import CliRunner
 import ksched
 import ksched.gym
 from ksched.cli.app import app
-from ksched.errors import KschedError
+from ksched.errors import InputError, KschedError
 from tests.unit.features.usage.traces import Replica, replay, trace_of
 
 pytestmark = pytest.mark.slow
@@ -226,3 +226,14 @@ def test_power_aware_follows_a_model_that_reads_whether_a_node_is_in_use(model, 
     energy = model("100 + 200 * nodes.in_use", switch_off_empty=False)
     result = evaluate([job(0, 100)] * 4, nodes, energy, ["PowerAware"], cluster=cluster)
     assert value(result, "energy") == pytest.approx((300 + 100) * 100 * WATT_SECOND)
+
+
+@pytest.mark.parametrize(("option", "expected"), [("pue=1.5", "the key 'overhead'"), ("co2=1", "unknown key 'co2'")])
+def test_an_unknown_key_of_the_flag_is_named(tmp_path, monkeypatch, option, expected):
+    monkeypatch.chdir(tmp_path)
+    pd.DataFrame([job(0, 100)]).to_csv("jobs.csv", index=False)
+    pd.DataFrame([NODE]).to_csv("nodes.csv", index=False)
+    done = CliRunner().invoke(app, f"compare jobs.csv --nodes nodes.csv --energy {option} --dry-run")
+    assert isinstance(done.exception, InputError)
+    assert str(done.exception).startswith("--energy: ")
+    assert expected in str(done.exception)
