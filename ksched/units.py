@@ -13,6 +13,9 @@ HOUR: Final = 60 * MINUTE
 US_PER_HOUR: Final = HOUR // MICROSECOND
 """Traces and result tables store microseconds."""
 
+MILLIWATTS: Final = 1000
+"""In a watt. Power is summed in integers, so that a sum does not depend on the order, and returns to exactly 0."""
+
 
 class ResourceUnit(NamedTuple):
     """A unit. Its ``size`` is in the steps in which amounts are stored: millicores, bytes or thousandths of a GPU."""

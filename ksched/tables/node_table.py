@@ -49,6 +49,7 @@ from ksched.tables.replica_counts import ReplicaCounts
 from ksched.tables.resource_columns import NONZERO_ROWS, ResourceColumns, packed
 from ksched.tables.run_times import RunTimes, shown_run_times
 from ksched.tables.volumes import VolumeColumns
+from ksched.units import MILLIWATTS
 
 NODE = 1
 """Column group: fields of the Node object (labels, taints, allocatable, ...)."""
@@ -73,9 +74,6 @@ _C = TypeVar("_C", bound=NodeTableColumn)
 _INITIAL_CAPACITY = 16
 _new_tuple = tuple.__new__
 """Builds a named tuple without a call of Python code."""
-
-MILLIWATTS = 1000
-"""In a watt. The power of pods is summed in integers, so that the sum does not depend on their order."""
 
 
 class PlacedPod(NamedTuple):

@@ -36,7 +36,6 @@ from ksched.tables.node_table import (
     DEVICE_STATE,
     ELSEWHERE,
     IMAGES,
-    MILLIWATTS,
     NODE,
     RESOURCES,
     SPECIFIC,
@@ -51,6 +50,7 @@ from ksched.tables.signals import Forecast, shown_signals
 from ksched.tables.unknown_names import note, note_column, note_input, watched_nodes
 from ksched.tables.usage_history import Unknown, history_of, query
 from ksched.tables.volumes import VolumeColumns
+from ksched.units import MILLIWATTS
 
 _NONZERO_RESOURCES = (CPU, MEMORY)
 _NONZERO_ROW = {CPU: 0, MEMORY: 1}

@@ -212,8 +212,13 @@ class StudyRequest:
 
     @property
     def has_own_replicates(self) -> bool:
-        """Whether the user chose the seeds or the replicates, or gave several job tables."""
-        return self.has_seeds or any(given.values("replicates") or given.has_tables for given in self.traces)
+        """Whether the user chose the seeds, or what they select."""
+        return self.has_seeds or self.has_stated_replicates
+
+    @property
+    def has_stated_replicates(self) -> bool:
+        """Whether the user gave the key ``replicates``, or several job tables."""
+        return any(given.values("replicates") or given.has_tables for given in self.traces)
 
     @property
     def is_one_replay(self) -> bool:

@@ -18,8 +18,8 @@ from ksched.sim.kernel import Kernel
 from ksched.tables import WHOLE, PodView, SpecInfo
 from ksched.tables.arrays import BoolArray, Int64Array
 from ksched.tables.column import NodeTableColumn
-from ksched.tables.node_table import MILLIWATTS
 from ksched.tables.pod_counts import PodSelector
+from ksched.units import MILLIWATTS
 
 FOREVER_US = 2**55
 _COLUMNS = {CPU: "cpu_milli", MEMORY: "memory_b", EPHEMERAL_STORAGE: "disk_b"}

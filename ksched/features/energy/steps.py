@@ -23,11 +23,11 @@ from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int32Array, In
 from ksched.tables.devices import NO_DEVICE, ClaimableGpus
 from ksched.tables.input_use import note_use
 from ksched.tables.loaded_nodes import LoadedNodes
-from ksched.tables.node_table import MILLIWATTS
 from ksched.tables.pod_counts import PodSelector, pod_selector
 from ksched.tables.power import PowerModel
 from ksched.tables.signals import shown_signals
 from ksched.tables.unknown_names import note_input
+from ksched.units import MILLIWATTS
 
 JOB_WATTS = "job watts"
 """Among the inputs that a model has read, the jobs' own power."""

@@ -11,7 +11,7 @@ from ksched.common.readings import ColumnReading, Reading, TableKind, stored_rea
 from ksched.common.signals import CARBON, PRICE
 from ksched.question import BY_CARBON, BY_PRICE
 from ksched.report.analysis.comparison import Comparison
-from ksched.report.analysis.metric_columns import columns_of_metrics, own_metrics
+from ksched.report.analysis.metric_columns import columns_of_metrics, metrics_with_user_code
 from ksched.report.analysis.power_model import PowerModel
 from ksched.report.data.power import energy_options
 from ksched.report.metrics.energy import ENERGY
@@ -85,7 +85,7 @@ def _unused(comparison: Comparison, readings: Sequence[Reading]) -> tuple[Unused
             if column.table == "nodes" and column.header in named:
                 continue
             # A user's metric gets all signals in one table.
-            if column.signal and own_metrics(comparison):
+            if column.signal and metrics_with_user_code(comparison):
                 continue
             candidates.setdefault((column.table, column.header), UnusedColumn(column.header, reading.name))
 

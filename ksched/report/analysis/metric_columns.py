@@ -14,14 +14,14 @@ from ksched.report.data.results import RunTables, TablesWithOwnColumns
 from ksched.report.metrics.registry import Metric, has_shipped_code
 
 
-def own_metrics(comparison: Comparison) -> list[Metric]:
-    """List the metrics of a comparison that run a user's code."""
+def metrics_with_user_code(comparison: Comparison) -> list[Metric]:
+    """List the metrics of a comparison that run a user's code, which installed ones do too."""
     return [metric for metric in comparison.metrics.values() if not has_shipped_code(metric)]
 
 
 def columns_of_metrics(comparison: Comparison, headers: Sequence[str]) -> set[str]:
     """Select the ``headers`` that some metric reads, in the first run of some policy."""
-    metrics = own_metrics(comparison)
+    metrics = metrics_with_user_code(comparison)
     read: set[str] = set()
     if not metrics or not headers:
         return read

@@ -10,9 +10,7 @@ from ksched.report.data.column_arrays import Arrays, columns_of
 from ksched.report.data.job_classes import Floats
 from ksched.report.data.own_columns import own_cells, stored_headers
 from ksched.report.data.results import RunTables
-
-_MILLIWATTS = 1000
-"""In a watt. Power is summed in integers, so that it is exactly 0 again once all pods have left."""
+from ksched.units import MILLIWATTS
 
 
 def power_of_pods(run: RunTables) -> Arrays:
@@ -24,7 +22,7 @@ def power_of_pods(run: RunTables) -> Arrays:
     watts = own_cells(run.run, "pods", keys, [WATTS_COLUMN])[WATTS_COLUMN].to_numpy()
     is_estimated = np.isnan(watts)
     return {
-        "job_milliwatts": np.rint(np.nan_to_num(watts) * _MILLIWATTS).astype(np.int64),
+        "job_milliwatts": np.rint(np.nan_to_num(watts) * MILLIWATTS).astype(np.int64),
         "requested_cpu": pods.ints("cpu_milli"),
         "estimated_cpu": pods.ints("cpu_milli") * is_estimated,
         "estimated_gpu": pods.ints("gpu_milli") * is_estimated,
@@ -42,4 +40,4 @@ def split_load(held: pd.DataFrame) -> tuple[Floats, Floats, Floats]:
     by_requests = held["estimated_cpu"].to_numpy() / requested.clip(min=1)
     by_number = held["estimated_pods"].to_numpy() / held["pods"].to_numpy().clip(min=1)
     share = np.where(requested > 0, by_requests, by_number)
-    return cpu * share, held["estimated_gpu"].to_numpy(np.float64), held["job_milliwatts"].to_numpy() / _MILLIWATTS
+    return cpu * share, held["estimated_gpu"].to_numpy(np.float64), held["job_milliwatts"].to_numpy() / MILLIWATTS

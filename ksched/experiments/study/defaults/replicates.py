@@ -134,7 +134,7 @@ def choose_replicates(
 
     Choose by what the first replays show, and never by a p-value: a second test would add false verdicts.
     """
-    if any(given.values("replicates") or given.has_tables for given in request.traces):
+    if request.has_stated_replicates:
         return
     if request.has_seeds:  # they break ties, or select the cells of a named workload
         for given in request.traces:
