@@ -187,12 +187,7 @@ class JobPlan(PlanState):
 
     def hold(self, rows: npt.ArrayLike, reason: str, sizes: npt.ArrayLike = 0) -> None:
         """Keep jobs from starting, or from growing beyond ``sizes``. They block no queue and cause no scale-up."""
-        rows = self._rows(rows)
-        self.has_holds = self.has_exceptions = True
-        self.knows_nodes = False
-        allowed = np.where(np.asarray(sizes) < self.jobs.min_size[rows], 0, sizes)
-        self.size_limits[rows] = np.minimum(self.size_limits[rows], np.maximum(allowed, self.sizes[rows]))
-        self.reasons[rows[allowed == 0]] = self.planner.reasons.id((self.policy.name, reason)) + 1
+        self.hold_for(self._rows(rows), self.reason_number(reason), np.asarray(sizes))
 
     def require_labels(self, row: int, labels: Mapping[str, Iterable[tuple[str, str]]]) -> None:
         """Place pods of a job only on nodes with certain labels, in this and later plans. Running pods stay.

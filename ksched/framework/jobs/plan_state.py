@@ -21,7 +21,7 @@ from ksched.framework.jobs.table import JobTable
 from ksched.framework.jobs.timeline import Timeline
 from ksched.framework.plugin_record import PluginRecord
 from ksched.tables import PodView
-from ksched.tables.arrays import BoolArray, FloatArray, Int64Array, IntArray
+from ksched.tables.arrays import AnyArray, BoolArray, FloatArray, Int64Array, IntArray
 from ksched.units import SECOND
 
 NO_ROWS: IntArray = np.empty(0, dtype=np.intp)
@@ -305,6 +305,18 @@ class PlanState:
             self.sizes[row] = len(change.placement.rows)
         self.changes.pop(row, None)  # jobs start in the order of the last decisions about them
         self.changes[row] = change
+
+    def reason_number(self, reason: str) -> int:
+        """Return the number by which ``reasons`` has a reason of the present policy, in this and all later plans."""
+        return self.planner.reasons.id((self.policy.name, reason)) + 1
+
+    def hold_for(self, rows: IntArray, reasons: int | IntArray, sizes: AnyArray) -> None:
+        """Keep jobs at some ``sizes``. Those that may not start at all wait for the ``reasons`` of these numbers."""
+        self.has_holds = self.has_exceptions = True
+        self.knows_nodes = False
+        allowed = np.where(sizes < self.jobs.min_size[rows], 0, sizes)
+        self.size_limits[rows] = np.minimum(self.size_limits[rows], np.maximum(allowed, self.sizes[rows]))
+        self.reasons[rows] = np.where(allowed == 0, reasons, self.reasons[rows])
 
     def start_first_fit(self, row: int, kind: Kind, limits: Int64Array | None = None) -> bool:
         """Start a regular job on the first nodes that hold it, if it fits. The plan has to know its nodes."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Sequence
 from math import inf
 from operator import methodcaller
@@ -181,8 +181,13 @@ class JobTable:
 
     def rows_of(self, ids: Sequence[int]) -> IntArray:
         """Return the rows of those ``ids`` that are in the table."""
-        rows = self.id.searchsorted(ids).clip(max=len(self) - 1)
-        return np.asarray(rows[self.id[rows] == ids])
+        known = self.columns.ids
+        rows = []
+        for number in ids:
+            row = bisect_left(known, number)
+            if row < len(known) and known[row] == number:
+                rows.append(row)
+        return np.array(rows, dtype=np.intp)
 
     def request(self, resource: str) -> Int64Array:
         """Return the request of one pod (the mean, if they differ): cpu in millicores, memory in bytes, else units."""

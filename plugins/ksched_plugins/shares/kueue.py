@@ -14,7 +14,6 @@ from ksched.objects import Job
 from ksched.objects.daemons import belongs_to_node
 from ksched.objects.wellknown import DEFAULT_NAMESPACE, WORKLOAD_ANNOTATION
 from ksched.tables import NodeTable, NodeView, PodView
-from ksched.tables.arrays import FloatArray
 from ksched_plugins.shares.admission import Admission
 from ksched_plugins.shares.flavors import on_node, pod_set_of
 from ksched_plugins.shares.handover import Handover
@@ -86,7 +85,6 @@ class Kueue:
         """Numbers the workloads of pods that arrived after their job was admitted."""
         self._changed = False
         """Whether there may be something to admit."""
-        self._reasons: dict[str, int] = {}
         self.named_owners = [(args.local_queue_from or "owner", name) for name in args.local_queues if name != "*"]
 
     def connect_workloads(self, workloads: Workloads) -> None:
@@ -133,7 +131,7 @@ class Kueue:
             if self._has_node_labels:
                 self._restrict(plan, jobs, row)
             reason = next(filter(None, problems), "waiting for more of its pods")
-            reasons[row] = self._reasons.setdefault(reason, len(self._reasons))
+            reasons[row] = plan.reason_number(reason)
         if (due_s := self._handover.next_due_s(plan.now_s)) is not None:
             plan.wake_at(due_s)
         while self._submissions.warnings:
@@ -142,16 +140,9 @@ class Kueue:
             plan.warn(f"{self._submissions.topology_request} has no effect without the plugin TopologyAware")
         elif self._submissions.topology_request and self._topology is None and self._preempts:
             plan.warn("preemption frees quota, but no topology domain: give the ResourceFlavors a topologyName")
-        self._hold_rows(plan, jobs, granted, reasons)
-
-    def _hold_rows(self, plan: JobPlan, jobs: JobTable, granted: FloatArray, reasons: FloatArray) -> None:
-        """Hold the rows that may have more pods than they were ``granted``. ``reasons`` index the known ones."""
         limited = (granted < jobs.max_size).nonzero()[0]
-        numbers = reasons[limited].astype(np.intp)
-        texts = list(self._reasons)
-        for number in np.bincount(numbers).nonzero()[0].tolist():
-            held = limited[numbers == number]
-            plan.hold(held, texts[number], granted[held].astype(int))
+        if len(limited):
+            plan.hold_for(limited, reasons[limited].astype(np.intp), granted[limited].astype(np.intp))
 
     def pod_gone(self, pod: PodView, now: int) -> None:
         """Let the next plan release the pod's quota."""

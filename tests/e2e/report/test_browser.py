@@ -188,9 +188,7 @@ def test_the_contents_open_the_first_divergence_whose_pod_the_gantt_chart_finds(
     page.locator(".gantt canvas").first.wait_for()
     search.fill(pod)
     search.press("Enter")
-    assert (
-        output.inner_text() == f"{pod} of j000 on {node} under ssd: waited 0.00 s, bound at 0.00 s for 8.25 min"
-    )
+    assert output.inner_text() == f"{pod} of j000 on {node} under ssd: waited 0.00 s, bound at 0.00 s for 8.25 min"
     search.fill("J01")  # j010 to j019
     assert "10 under default, 10 under ssd" in output.inner_text()
     visited = []
