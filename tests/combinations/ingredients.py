@@ -56,4 +56,7 @@ def add_ingredients(rng, tables, replay, folder):
     if rng.random() < 0.25:
         for step, row in enumerate(tables["signals"]):
             row["speed factor"] = rng.choice([0, 0.5, 1, 2]) if step < 12 else 1
+    jobs = [job for job in tables["jobs"] if job.get("app") != "service" and job["run_s"]]
+    if jobs and "speed" in tables["nodes"][0] and rng.random() < 0.5:  # the tables have none beside speeds
+        rng.choice(jobs)["run_s"] = 0
     return keys
