@@ -65,7 +65,7 @@ class JobLoop(TableDriver, Dispatcher):
         self._nodes = array("i")
         """The node of each pod, in the order of the starts."""
         self._running: dict[str, TraceRow] = {}
-        """By uid, the jobs of the pods that run as processes of their own."""
+        """By uid, the jobs of the pods whose speeds vary."""
         self._ledger.follow(self._repace)
         self._ended = 0
         self._reported = (0, 0, 0)
@@ -88,8 +88,7 @@ class JobLoop(TableDriver, Dispatcher):
         if framework.effects is not None:
             needs_cycle |= framework.effects.are_sampled(self._jobs.tie_breaks)
         self._pod_needs_cycle = needs_cycle.data
-        has_processes = np.asarray(self._rows.run_ns) < 0
-        self._needs_pods = (np.logical_or.reduceat(needs_cycle, first) | has_processes).data
+        self._needs_pods = (np.logical_or.reduceat(needs_cycle, first) | (not self._processes.knows_ends)).data
         self._ends_at_once = (self._rows.shortest_ns == 0).data
 
     def watch(self, number: int, watcher: Callable[[TablePod], object]) -> None:
@@ -125,7 +124,7 @@ class JobLoop(TableDriver, Dispatcher):
                 due = due or CHECK
             self._arrived = number
             if repaced:
-                self._rows.write_progress(now)
+                self._rows.follow_speeds(now)
 
             if due is PLAN or (due and (not self._skips_plans or may_change())):
                 due = self._plan(now)
@@ -162,22 +161,29 @@ class JobLoop(TableDriver, Dispatcher):
         ends = self._ends
         while ends[0][0] == now:
             row = heappop(ends)[2]
-            if row.exited is None or len(row.exited) == row.size:
+            if row.exits is None or len(row.exits[now]) == row.size:
                 self._ended += row.size
                 self._rows.finish(row)
             else:
-                self._ended += len(row.exited)
-                self._rows.shrink(row, row.exited)
-                row.exited = None
+                ended = row.exits.pop(now)
+                self._ended += len(ended)
+                self._rows.shrink(row, set(ended), now, self._processes.slowest_speed)
+
+    def _expect_end(self, row: TraceRow, number: int, time: int) -> None:
+        """Note when one pod of a job ends."""
+        if row.exits is None:
+            row.exits = {}
+        if time not in row.exits:
+            row.exits[time] = []
+            heappush(self._ends, (time, row.id, row))
+        row.exits[time].append(number)
 
     def _exited(self, pod: TablePod) -> None:
-        row = self._running.pop(pod.uid)
-        if row.exited is None:
-            row.exited = set()
-            heappush(self._ends, (self.kernel.now, row.id, row))
+        self._repace(pod.uid)
+        self._expect_end(self._running.pop(pod.uid), pod.number, self.kernel.now)
+        if self._timer.time > self.kernel.now or not self._timer.pending:
             self._timer.cancel()
             self._timer = self.kernel.call_later(0, self._advance, priority=PLAN_JOBS)
-        row.exited.add(pod.number)
 
     def _repace(self, uid: str) -> None:
         self._rows.repaced[self._running[uid]] = None
@@ -235,14 +241,20 @@ class JobLoop(TableDriver, Dispatcher):
         self._events.fromlist([now, row.id, reason])
 
     def _start(self, row: TraceRow, placement: Placement, now: int) -> None:
-        """Note a job's start. If all its pods run equally long, one entry stands for their ends."""
+        """Note a job's start, and schedule its end."""
         self._events.fromlist([now, row.id, _START])
         self._nodes.fromlist(placement.rows)
-        self._rows.start(row, placement, now)
         run_ns = self._rows.run_ns[row.id]
-        if run_ns >= 0:
+        if run_ns >= 0:  # one entry stands for all its pods
             heappush(self._ends, (now + run_ns, row.id, row))
+            self._rows.start(row, placement, now, 1.0)
+        elif self._processes.knows_ends:
+            pods = self._rows.numbers(row)
+            for number, node in zip(pods, placement.rows, strict=True):
+                self._expect_end(row, number, now + self._processes.duration_ns(number, node))
+            self._rows.start(row, placement, now, self._processes.slowest_speed(pods))
         else:
+            self._rows.start(row, placement, now, 1.0)
             self._start_processes(row, placement.rows)
 
     def _start_processes(self, row: TraceRow, nodes: list[int]) -> None:
@@ -287,7 +299,7 @@ class JobLoop(TableDriver, Dispatcher):
                 self._finish_due(now)
                 knows_nodes = False
                 due = CHECK
-            self._rows.write_progress(now)
+            self._rows.follow_speeds(now)
             if confinement.landed_elsewhere(start, [pod.uid for pod in pods]):
                 due = CHECK  # other jobs may fit now
                 if plan.guesses.is_provisional:
@@ -364,9 +376,8 @@ class JobLoop(TableDriver, Dispatcher):
         pods = np.arange(len(self._nodes)) + (first[started] - (sizes[started].cumsum() - sizes[started])).repeat(
             sizes[started]
         )
-        in_one_entry = np.asarray(self._rows.run_ns)[started].repeat(sizes[started]) >= 0
-        started_ns = times[is_start].repeat(sizes[started])
-        self._processes.enter(pods[in_one_entry], numbers(self._nodes)[in_one_entry], started_ns[in_one_entry])
+        if self._processes.knows_ends:
+            self._processes.enter(pods, numbers(self._nodes), times[is_start].repeat(sizes[started]))
         runs = self._processes.finish()
         results = jobs.results(self._rows.first[self._arrived], runs, (runs.node != NEVER).astype(np.int64))
 

@@ -5,6 +5,7 @@ A row gets its pods, and these get their place in the node table, only when some
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from math import inf
 from operator import attrgetter
@@ -36,15 +37,15 @@ class TraceRow(Row):
     Attributes:
         views: Its pods that have not ended, once something has asked for them.
         numbers: Their numbers, once some have ended.
-        exited: If its pods end one by one, the numbers of those that have ended at this instant.
+        exits: If its pods end at different times, the numbers of those that are known to end at each.
         is_shown: Whether they are in the node table.
     """
 
-    __slots__ = ("_job", "exited", "group", "is_shown", "numbers", "started_ns", "views")
+    __slots__ = ("_job", "exits", "group", "is_shown", "numbers", "started_ns", "views")
 
     group: _Group
     started_ns: int
-    exited: set[int] | None
+    exits: dict[int, list[int]] | None
     numbers: list[int] | None
     views: list[TablePod] | None
     is_shown: bool
@@ -143,7 +144,7 @@ class LoopJobs:
         self.started: list[TraceRow] = []
         """The jobs that have started without their pods' being put into the node table."""
         self.repaced: dict[TraceRow, None] = {}
-        """The jobs of which a pod has started, has ended or has a new speed since :meth:`write_progress`."""
+        """The jobs whose speeds vary, and may have changed since :meth:`follow_speeds`."""
         planner.capacity.show_pods = self.show_pods
         planner.store.row_of = attrgetter("row")
 
@@ -156,7 +157,7 @@ class LoopJobs:
         row = TraceRow(number, group.priority, group.shape, group.pods, self._expected_s[number])
         row.group = group
         row.texts = group.texts
-        row.exited = row.numbers = row.views = row._job = None
+        row.exits = row.numbers = row.views = row._job = None
         row.is_shown = False
         store.queue.add(row, group.kind)
         store.columns.insert(row, len(store.rows))
@@ -182,7 +183,7 @@ class LoopJobs:
         self._groups[self._group[number]] = group
         return group
 
-    def start(self, row: TraceRow, placement: Placement, now: int) -> None:
+    def start(self, row: TraceRow, placement: Placement, now: int, speed: float) -> None:
         """Let a job run on capacity that it has taken from the room."""
         store = self._store
         store.queue.remove(row)
@@ -193,7 +194,7 @@ class LoopJobs:
         row.since = row.works_since = row.started_ns = now
         row.ran_s_rate = 1.0
         row.service_rate = row.pods * row.group.service
-        row.done_s_rate = 1.0
+        row.done_s_rate = speed
         store.columns.update(row)
         store.changed[row] = None
         if store.ends is not None:
@@ -215,7 +216,7 @@ class LoopJobs:
                 self._table.remove_pods(row.views)
             row.views = row._job = None  # which refer to the row
 
-    def shrink(self, row: TraceRow, ended: set[int]) -> None:
+    def shrink(self, row: TraceRow, ended: set[int], now: int, slowest_speed: Callable[[list[int]], float]) -> None:
         """End some pods of a gang, given their numbers."""
         store = self._store
         assert row.placement is not None
@@ -224,26 +225,33 @@ class LoopJobs:
         row.numbers = [number for number, _ in pods if number not in ended]
         size = len(row.numbers)
         row.placement = Placement([node for number, node in pods if number not in ended], [row.shape] * size)
+        row.add_progress(now)
+        row.since = row.works_since = now
         row.size = row.admitted = row.pods = row.min_size = row.max_size = row.limit = size
-        self.repaced[row] = None
-        views = self.views(row)
-        self._table.remove_pods([pod for pod in views if pod.number in ended])
-        row.views = [pod for pod in views if pod.number not in ended]
-        row._job = None
+        row.service_rate = size * row.group.service
+        row.done_s_rate = slowest_speed(row.numbers)
+        self._show_progress(row)
+        if row.views is not None:
+            if row.is_shown:
+                self._table.remove_pods([pod for pod in row.views if pod.number in ended])
+            row.views = [pod for pod in row.views if pod.number not in ended]
+            row._job = None
 
-    def write_progress(self, now: int) -> None:
+    def follow_speeds(self, now: int) -> None:
         """Let the ``repaced`` jobs that still run progress as their pods do."""
-        store = self._store
         for row in self.repaced:
-            if not row.is_listed:
-                continue
-            store.progress.write(row.job, now)
-            store.columns.update(row)
-            store.changed[row] = None
-            if store.ends is not None:
-                store.ends.remove(row)
-                store.ends.add(row)
+            if row.is_listed:
+                self._store.progress.write(row.job, now)
+                self._show_progress(row)
         self.repaced.clear()
+
+    def _show_progress(self, row: TraceRow) -> None:
+        store = self._store
+        store.columns.update(row)
+        store.changed[row] = None
+        if store.ends is not None:
+            store.ends.remove(row)
+            store.ends.add(row)
 
     # -- pods -----------------------------------------------------------------------------------------------
 
