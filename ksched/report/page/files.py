@@ -15,7 +15,7 @@ from ksched.report.page.tables import Matrix, file_name, legends
 MAIN_TABLE = "tables/main.tex"
 EMBEDDED_BUDGET = 2_000_000
 """Bytes of the compressed files inside the page."""
-_MAX_STEM = 60
+_MAX_STEM = 120
 
 
 def figure_anchor(comparison: Comparison, workload: str, figure: Figure) -> str:

@@ -15,6 +15,8 @@ from ksched.errors import InputError
 from ksched.report import Comparison, open_results
 from ksched.report.analysis.divergence import Divergence, divergence_table, first_divergences, scores_table
 from ksched.report.page import html
+from ksched.report.page.files import PageFiles
+from ksched.report.page.tables import Matrix
 from tests.unit.messages import Mentions
 
 pytestmark = pytest.mark.slow
@@ -123,6 +125,15 @@ def test_the_policy_under_study_comes_first_with_both_tables_named_for_the_decis
         "decision-17-of-free-memory-scores-under-default",
     ]
     assert "<h4>Decision 17 of best-fit: Scores under default; pod default/w3-0</h4>" in part
+
+
+def test_the_files_of_a_variant_with_a_long_name_say_whose_scores_they_hold(comparison: Comparison) -> None:
+    policy = "disk_affinity_score, weight 0.05, window 3600"
+    found = replace(first_divergences(comparison)[0], policy=policy)
+    files = PageFiles(comparison)
+    own, other = (files.add_table(Matrix("", [], []), found.scores_title(judge))[0] for judge in (policy, "default"))
+    assert own.endswith("-scores-under-disk_affinity_score-weight-0.05-window-3600.csv")
+    assert other.endswith("-window-3600-scores-under-default.csv")
 
 
 def test_entries_of_another_baseline_are_not_mixed_in(comparison: Comparison) -> None:
