@@ -45,7 +45,7 @@ _GREEK = (
 )
 _SYMBOLS = "times pm leq geq neq approx infty to leftarrow cdot surd"
 _LETTERS = "ss ae AE oe OE o O l L i"
-_MARKS = r"$-$ -- --- ` ' `` '' $^2$ $^3$ $^\circ$ $^\dagger$ $^\ddagger$"
+_MARKS = r"$-$ -- --- ` ' `` '' $^2$ $^3$ $^\circ$ $^\dagger$ $^\ddagger$ \texteuro{} \pounds{} \textyen{}"
 _COMMANDS = {
     **{character: f"\\{character}" for character in "&%$#_{}"},
     **{character: f"${character}$" for character in "<>|"},
@@ -54,7 +54,7 @@ _COMMANDS = {
     **dict(zip("ΑΒΕΖΗΙΚΜΝΟΡΤΧ", "ABEZHIKMNOPTX", strict=True)),
     **{symbol: f"$\\{name}$" for symbol, name in zip("×±≤≥≠≈∞→←·√", _SYMBOLS.split(), strict=True)},
     **{letter: f"{{\\{name}}}" for letter, name in zip("ßæÆœŒøØłŁı", _LETTERS.split(), strict=True)},
-    **dict(zip("−–—‘’“”²³°†‡", _MARKS.split(), strict=True)),
+    **dict(zip("−–—‘’“”²³°†‡€£¥", _MARKS.split(), strict=True)),
     "Λ": r"$\Lambda$",
     "\N{MICRO SIGN}": r"$\mu$",
     "…": r"\dots{}",
@@ -82,6 +82,11 @@ class _Column(NamedTuple):
     def width(self) -> int:
         texts = chain(*self.cells, map(str.rstrip, _words(self.heading, _MAX_WORD)))
         return min(max(_MIN_HEADING, *map(_width, texts)), self.max_width)
+
+    @property
+    def clauses(self) -> list[str]:
+        """The parts of its heading that begin a line. Otherwise "weight 0, memory 1" could have a line "0, memory"."""
+        return re.split("(?<=,) ", self.heading)
 
 
 _Group = list[_Column]
@@ -311,7 +316,7 @@ def _tabular(groups: Sequence[_Group], page: Sequence[int], is_first: bool, is_s
     """Format one block of columns. Several blocks are stretched to the same width, and share their rules."""
     columns = [column for group in groups for column in group]
     sides = ("l" * len(groups[0])).ljust(len(columns), "r")
-    headings = [_wrapped(column.heading, column.width, "b", side) for column, side in zip(columns, sides, strict=True)]
+    headings = [_wrapped(one.clauses, one.width, "b", side) for one, side in zip(columns, sides, strict=True)]
     layout = rf"{{tabular*}}{{\linewidth}}{{@{{\extracolsep{{\fill}}}}{sides}}}"
     lines = [rf"\begin{layout}" if is_stretched else rf"\begin{{tabular}}{{{sides}}}"]
     lines += [r"\toprule" if is_first else "", " & ".join(headings) + r" \\", r"\midrule"]
@@ -321,7 +326,7 @@ def _tabular(groups: Sequence[_Group], page: Sequence[int], is_first: bool, is_s
             lines.append(r"\addlinespace[2pt]")
         for texts in filter(any, row):
             cells = zip(texts, columns, sides, strict=True)
-            lines.append(" & ".join(_wrapped(text, one.max_width, "t", side) for text, one, side in cells) + r" \\")
+            lines.append(" & ".join(_wrapped([text], one.max_width, "t", side) for text, one, side in cells) + r" \\")
     lines += [r"\bottomrule", r"\end{tabular*}" if is_stretched else r"\end{tabular}", r"\par\smallskip"]
     return list(filter(None, lines))
 
@@ -347,11 +352,11 @@ def _lines(text: str, width: int) -> list[str]:
     return [line.rstrip() for line in lines]
 
 
-def _wrapped(text: str, width: int, baseline: str, side: str) -> str:
-    lines = _lines(text, width)
-    if len(lines) <= 1:
+def _wrapped(texts: Sequence[str], width: int, baseline: str, side: str) -> str:
+    lines = [line for text in texts for line in _lines(text, width)]
+    if len(lines) == 1:
         # Braces keep a leading [ or * from being read as an argument of the previous line break.
-        return f"{{{escape(text)}}}"
+        return f"{{{escape(lines[0])}}}"
     stacked = r"\\".join(f"{{{escape(line)}}}" for line in lines)
     return rf"\begin{{tabular}}[{baseline}]{{@{{}}{side}@{{}}}}{stacked}\end{{tabular}}"
 

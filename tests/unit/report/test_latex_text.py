@@ -19,6 +19,7 @@ from tests.unit.report.invented import invented
         ("e\N{COMBINING ACUTE ACCENT}", r"\'{e}"),
         ("Łß", r"{\L}{\ss}"),
         ("λ≤Ω, ά", r"$\lambda$$\leq$$\Omega$, $\acute{\alpha}$"),
+        ("€/h, £ or ¥", r"\texteuro{}/h, \pounds{} or \textyen{}"),
         ("最", r"\kschedchar{6700}{最}"),
         ("two\n\nparagraphs", "two  paragraphs"),
     ],
@@ -115,3 +116,9 @@ def test_no_column_is_left_over_alone():
     table = Matrix("", columns, [("row", [Cell("12345678") for _ in columns])])
     blocks = blocks_of(page_table(study(3)[0], table, "Waits", "waits", []))
     assert [block.count("12345678") for block in blocks] == [5, 4]
+
+
+def test_a_heading_breaks_between_the_parameters_of_a_variant():
+    table = Matrix("", ["ssd, weight 0, mem 1"], [("row", [Cell("6.52 min")])])
+    text = page_table(study(3)[0], table, "Waits", "waits", [])
+    assert r"{0,}\\{mem 1}" in text
