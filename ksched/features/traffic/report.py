@@ -16,7 +16,7 @@ from ksched.question import TRAFFIC
 from ksched.report.analysis.comparison import Comparison
 from ksched.report.answer.record import Assumptions
 from ksched.report.charts.curves import time_figures
-from ksched.report.charts.figure import Figure
+from ksched.report.charts.figure import CATEGORY_COLOURS, Figure
 from ksched.report.charts.spec import Quantity, band_note, category, chart, mapped, mark, policy_lines, tooltip
 from ksched.report.data.measurements import kept
 from ksched.report.data.results import RunTables
@@ -307,7 +307,7 @@ def _latency_steps(run: RunTables) -> tuple[Floats, Floats]:
     return answered.index.to_numpy() / 1e3, np.append(0, 100 * answered / rows["requests"].sum())
 
 
-_DISTANCES = {"same node": "#0072b2", "same zone": "#56b4e9", "other zone": "#e69f00", "lost": "#d64545"}
+_DISTANCES = dict(zip(("same node", "same zone", "other zone", "lost"), CATEGORY_COLOURS, strict=False))
 _MAX_ROUTES = 12
 
 

@@ -11,6 +11,7 @@ import yaml
 
 import ksched
 from ksched.errors import InputError
+from ksched.report.charts.figure import CATEGORY_COLOURS
 from ksched.testing import PluginContractError
 from ksched.traces import write_trace
 from ksched.traces.edit.rollouts import redrawn_rollouts
@@ -27,7 +28,9 @@ def test_data_frames_give_the_calculation_by_hand():
     square = pd.DataFrame([[0, 10, 40], [10, 0, 60], [40, 60, 0]], zones, zones)
     result = replay(cluster(EDGE), {"calls": pd.DataFrame(CALLS), "round_trips": square})
     assert values(result, "call_latency") == pytest.approx([(0.25 + 40 + 10 + 60) / 4000])
-    assert "west → cloud" in result.plot("traffic_flows").svg()
+    flows = result.plot("traffic_flows")
+    assert "west → cloud" in flows.svg()
+    assert set(flows.spec["spec"]["layer"][0]["encoding"]["color"]["scale"]["range"]) <= set(CATEGORY_COLOURS)
 
 
 def test_compare_and_explain_with_two_tables(cli, tmp_path):
