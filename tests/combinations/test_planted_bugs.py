@@ -38,8 +38,8 @@ def run_half(original, progress, pod, work, run_ns):
     return original(progress, pod, work, run_ns // 2)
 
 
-def report_early_ends(original, jobs, start_ns, end_ns, *columns):
-    return original(jobs, start_ns, (start_ns + end_ns) // 2, *columns)
+def report_early_ends(original, jobs, count, runs, attempts):
+    return original(jobs, count, runs._replace(ended_ns=(runs.started_ns + runs.ended_ns) // 2), attempts)
 
 
 def ignore_gangs(original, metadata, workloads, names):
