@@ -147,7 +147,8 @@ def test_every_entry_point_makes_the_same_replays(cli, monkeypatch, write, has_p
 
 
 @pytest.mark.parametrize(
-    ("metric", "keys"), [("cost_provisioned", {}), ("energy", {"energy": {"machines": {"*": [100, 300]}}})]
+    ("metric", "keys"),
+    [("cost_provisioned", {}), ("energy", {"energy": {"machines": {"*": [100, 300]}, "switch_off_empty": False}})],
 )
 def test_every_entry_point_gives_a_policy_the_baselines_autoscaler_and_scores(metric, keys):
     today = {"profile": "MostAllocated", "autoscaler": {"scale_down_unneeded_time": "30m"}}
