@@ -41,8 +41,10 @@ class Forecast:
     @property
     def mean(self) -> FloatArray:
         """The mean of :attr:`values` over the nodes, float64[k]; much faster for a large cluster."""
-        used, counts = np.unique(self._of_nodes, return_counts=True)
-        return np.asarray(np.average(self._series[used], axis=0, weights=counts))
+        counts = np.bincount(self._of_nodes)
+        used = counts.nonzero()[0]
+        weighted = self._series[used] * counts[used, np.newaxis]
+        return np.asarray(weighted.sum(axis=0) / len(self._of_nodes))
 
 
 class Signals:

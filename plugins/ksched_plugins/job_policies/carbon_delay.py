@@ -160,7 +160,7 @@ def _on_slowest_node(plan: JobPlan, row: int, work_s: float) -> float:
 def _cleanest_start(curve: _Curve, run_s: float) -> float:
     """Compare the starts at which the run begins or ends with a step: the optimum is among them."""
     times_s = curve.times_s
-    starts = np.unique(np.clip([times_s, times_s - run_s], times_s[0], times_s[-1] - run_s))
+    starts = np.sort(np.concatenate([times_s, times_s - run_s])).clip(times_s[0], times_s[-1] - run_s)
     integral = np.append(0, np.cumsum(curve.values * np.diff(times_s))) / _HOUR_S
     totals = np.interp(starts + run_s, times_s, integral) - np.interp(starts, times_s, integral)
     return float(starts[totals.round(6).argmin()])
