@@ -147,7 +147,7 @@ def test_eight_draws_give_a_verdict_on_the_default_metrics(eight_draws):
     assert (row["verdict"], row["n_better"], row["typical"]) == ("better", 8, pytest.approx(row["relative"]))
     assert row["p_typical"] == pytest.approx(2 * stats.t.cdf(np.log(row["value"] / row["baseline"]) / error, 6))
     assert eight_draws.row("sjf", eight_draws.workloads[0], "job_wait_p99")["verdict"] == "worse"
-    assert "sjf is better" in finding(eight_draws) and "bootstrap" in finding(eight_draws)
+    assert "sjf is better" in finding(eight_draws) and "draws, which resample" in finding(eight_draws)
 
 
 def test_the_draws_of_a_trace_are_never_counted_as_wins(eight_draws):
