@@ -56,7 +56,9 @@ JOB_COUNTS = (
     "goodput", title="Goodput", unit="%", better="higher", parts=_WORK_RESOURCES, term="{part} goodput", needs=(TIMED,)
 )
 def goodput(run: RunTables) -> Mapping[str, float]:
-    """Useful CPU-seconds and GPU-seconds, at nominal speed, as a share of the cluster's capacity over the run."""
+    """Useful CPU-seconds and GPU-seconds, at nominal speed, as a share of the cluster's capacity over the run.
+    Work counts at the trace's requests, so the share can exceed 100% under a policy that lowers them.
+    """
     if not run.run.pending_time_meaningful or not run.duration_us:
         return {}
     offered = {resource: milli / 1000 * run.duration_us / 1e6 for resource, milli in mean_capacity(run).items()}
